@@ -147,6 +147,7 @@ class Catalog:
         unfinished: Unfinished backups, newest first.
         unreadable: Error by backup name for each tiphys.json that is damaged, archived, access-denied or too new.
         installation: ID of our installation, or an empty string if it is unknown.
+        incomplete: Names of the backups that a health check has found to lack files.
     """
 
     at: datetime
@@ -154,6 +155,7 @@ class Catalog:
     unfinished: list[UnfinishedBackup] = field(default_factory=list)
     unreadable: dict[str, str] = field(default_factory=dict)
     installation: str = ""
+    incomplete: frozenset[str] = frozenset()
 
     def of(self, cluster: str, namespace: str) -> list[Backup]:
         """Return the finished backups of one cluster, newest snapshot first."""

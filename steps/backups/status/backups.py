@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
-from contextlib import closing
+from collections.abc import Iterator, Sequence
+from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from steps.backups.status.max_age import BACKUP_DUE_HOURS
-from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
+from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, first
 from steps.cluster.policy._mirror import declared_mirror
 from steps.cluster.policy.backup_schedule import backup_limit
 from steps.cluster.policy.production import is_production
@@ -22,6 +22,7 @@ from steps.core.submission import submit
 
 if TYPE_CHECKING:
     from steps.backups.catalog.listing import Catalog
+    from steps.clients.s3.bucket import Bucket
     from steps.cluster.resource import Cluster
 
 BACKUP_DUE = timedelta(hours=BACKUP_DUE_HOURS)
@@ -54,6 +55,7 @@ class BackupStatus:
         at: Time at which the ages were measured.
         base_problems: A sentence for each differential whose base has a problem, newest first.
         is_superseded: Whether there is a usable backup that is newer than all of those.
+        incomplete: The backups after the newest usable one that lack files.
     """
 
     backups: bool
@@ -70,6 +72,7 @@ class BackupStatus:
     namespace: str = field(default="", compare=False)
     base_problems: tuple[str, ...] = ()
     is_superseded: bool = False
+    incomplete: tuple[str, ...] = ()
 
     def catch_up(self, runbook: str, reason: str) -> list[Advice]:
         """Return the advice to make up for a scheduled run, and to find out why it is missing."""
@@ -86,11 +89,14 @@ def read_backups(clusters: Sequence[Cluster]) -> Catalog | str:
     is_enabled = any("on" in (item.labels.get(BACKUPS_LABEL), item.labels.get(BINLOGS_LABEL)) for item in clusters)
     if not (is_enabled or any(declared_mirror(item.annotations) for item in clusters)):
         return "no cluster has scheduled backups or binlog archiving enabled"
-    return catalog_or_error()
+    return catalog_or_error(clusters)
 
 
-def catalog_or_error() -> Catalog | str:
-    """Return the catalog of the configured bucket, or an error message if it cannot be read."""
+def catalog_or_error(clusters: Sequence[Cluster] = ()) -> Catalog | str:
+    """Return the catalog of the configured bucket, or an error message if it cannot be read.
+
+    The newest backups of `clusters` are checked for lost files.
+    """
     from steps.backups.catalog.listing import read_catalog
     from steps.clients.s3.bucket import Bucket
 
@@ -98,9 +104,24 @@ def catalog_or_error() -> Catalog | str:
         return "no bucket is configured in the Secret tiphys-s3"
     try:
         with closing(Bucket.from_environment(connections=32)) as bucket:
-            return read_catalog(bucket, leftovers=False)
+            catalog = read_catalog(bucket, leftovers=False)
+            incomplete = frozenset(name for each in clusters for name in _incomplete(bucket, catalog, each))
+            return replace(catalog, incomplete=incomplete)
     except StepError as error:
         return str(error)
+
+
+def _incomplete(bucket: Bucket, catalog: Catalog, cluster: Cluster) -> Iterator[str]:
+    from steps.backups.catalog.missing_files import has_all_files
+    from steps.clients.s3.retry import ObjectNotFound
+
+    for backup in catalog.latest(cluster.name, cluster.namespace, physical=True):
+        if backup.verdict == "FAIL":
+            continue
+        with suppress(ObjectNotFound):  # It has just been pruned.
+            if has_all_files(bucket, backup.name):
+                return
+            yield backup.name
 
 
 def backup_status(cluster: Cluster, catalog: Catalog | str, limit: timedelta = BACKUP_DUE) -> BackupStatus:
@@ -121,11 +142,14 @@ def backup_status(cluster: Cluster, catalog: Catalog | str, limit: timedelta = B
     if isinstance(catalog, str):
         return replace(status, error=catalog)
     own_backups = catalog.latest(cluster.name, cluster.namespace, physical=True)
+    incomplete = tuple(backup.name for backup in own_backups if backup.name in catalog.incomplete)
+    own_backups = [backup for backup in own_backups if backup.name not in incomplete]
     usable = next((backup for backup in own_backups if backup.verdict != "FAIL"), None)
     pass_times = [backup.verification.at for backup in own_backups if backup.verification and backup.verdict == "PASS"]
     broken = [backup for backup in catalog.of(cluster.name, cluster.namespace) if backup.base_problem]
     return replace(
         status,
+        incomplete=incomplete,
         base_problems=tuple(backup.describe_base_problem() for backup in broken),
         is_superseded=bool(broken and usable and usable.begin > broken[0].begin),
         newest=now - usable.data_time if usable else None,
@@ -152,7 +176,22 @@ def judge_backups(status: BackupStatus) -> list[Finding]:
     if status.error:
         impact, advice = "the age of the newest backup is unknown", "check the S3 server and the Secret tiphys-s3"
         return [Finding("backups", WARNING, f"could not be checked: {status.error}", impact, advice)]
-    return [_judge_age(status), *_judge_bases(status), *_judge_omitted_views(status), *_judge_verification(status)]
+    return [
+        _judge_age(status),
+        *_judge_files(status),
+        *_judge_bases(status),
+        *_judge_omitted_views(status),
+        *_judge_verification(status),
+    ]
+
+
+def _judge_files(status: BackupStatus) -> list[Finding]:
+    if not status.incomplete:
+        return []
+    seen = f"files of {first(status.incomplete, 3)} are missing or truncated"
+    means = f"a restore would use the older backup {status.name}" if status.name else "no backup can be restored"
+    advice = submit("backup", "The newest backup has lost files.", cluster=status.cluster)
+    return [Finding("backup-files", CRITICAL, seen, means, advice=[advice])]
 
 
 def _judge_bases(status: BackupStatus) -> list[Finding]:

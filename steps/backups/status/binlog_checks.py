@@ -42,7 +42,9 @@ def read_archiving(cluster: Cluster, catalog: Catalog | str) -> Archiving:
         return replace(archiving, error=catalog)
     try:
         with closing(Bucket.from_environment()) as bucket:
-            return replace(archiving, status=read_binlog_status(bucket, cluster, catalog.backups, datetime.now(UTC)))
+            whole = [backup for backup in catalog.backups if backup.name not in catalog.incomplete]
+            status = read_binlog_status(bucket, cluster, whole, datetime.now(UTC), check_pieces=True)
+            return replace(archiving, status=status)
     except StepError as error:
         return replace(archiving, error=str(error))
 

@@ -10,6 +10,7 @@ from steps.backups.binlogs.archive.documents import Fork, Gap
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.catalog.listing import FAIL, Backup
+from steps.backups.status.stored_pieces import first_needed, gaps_of, unreadable_pieces, with_gaps
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.resource import Cluster
 
@@ -68,16 +69,26 @@ class BinlogStatus:
 
 
 def read_binlog_status(
-    bucket: Bucket, cluster: Cluster, backups: Sequence[Backup], now: datetime
+    bucket: Bucket, cluster: Cluster, backups: Sequence[Backup], now: datetime, *, check_pieces: bool = False
 ) -> BinlogStatus | None:
     """Return the state of a cluster's binlog archive, or None if it has no archive.
 
-    Archives of earlier clusters with the same name are ignored.
+    Archives of earlier clusters with the same name are ignored. With `check_pieces`, the pieces after the newest
+    usable backup are listed, and lost ones count as gaps.
     """
     archives = archives_of(bucket, cluster.namespace, cluster.name)
     own = [archive for archive in archives if archive.history.is_of_cluster(cluster.created_at)]
     extents = [archive.extent() for archive in [item for item in own if not item.history.ended_by] or own[:1]]
-    return binlog_status(max(extents, key=lambda item: item.complete_until), backups, now) if extents else None
+    if not extents:
+        return None
+    extent = max(extents, key=lambda item: item.complete_until)
+    status = binlog_status(extent, backups, now)
+    if not (check_pieces and status.backup):
+        return status
+    backup = next(each for each in backups if each.name == status.backup)
+    needed = range(first_needed(extent, backup, extent.first.number), extent.last.number + 1)
+    lost = set(unreadable_pieces(extent.archive, needed))
+    return binlog_status(with_gaps(extent, list(gaps_of(extent, lost))), backups, now)
 
 
 def binlog_status(extent: Extent, backups: Sequence[Backup], now: datetime) -> BinlogStatus:
