@@ -53,6 +53,7 @@ def judge_mirrors(statuses: Mapping[str, MirrorStatus], declared: str, now: date
         findings.append(Finding(CHECK, WARNING, seen, "the backups may have no second copy", _SEE_RUNS))
     for name, status in statuses.items():
         findings += judge_source(status)
+        findings += judge_losses(status)
         findings.append(_judge_lag(status, now) if name == declared else _as_left(status))
     return findings
 
@@ -67,12 +68,24 @@ def judge_source(status: MirrorStatus) -> list[Finding]:
     return [Finding(CHECK, CRITICAL, seen, means, action)]
 
 
+def judge_losses(status: MirrorStatus) -> list[Finding]:
+    if not status.lost:
+        return []
+    seen = f"{status.title} has lost data that it cannot copy again, at {first(status.lost, 3)}"
+    means = "the backups and periods that need it cannot be restored"
+    action = "take a new backup at the source and mirror it, and follow docs/mirror.md#if-the-mirror-loses-objects"
+    return [Finding(CHECK, CRITICAL, seen, means, action)]
+
+
 def _as_left(status: MirrorStatus) -> Finding:
     return Finding(CHECK, OK, f"{_with_gaps(status)}; it is not declared, so it does not follow")
 
 
 def _with_gaps(status: MirrorStatus) -> str:
-    return f"{status.describe()}, except {first(status.gaps, 2)}" if status.gaps else status.describe()
+    gaps = f", except {first(status.gaps, 2)}" if status.gaps else ""
+    losses = f"; it has lost data at {first(list(status.losses), 2)}" if status.losses and not status.lost else ""
+    checked = f"last checked at {status.checked:%Y-%m-%dT%H:%M:%SZ}" if status.checked else "not checked yet"
+    return f"{status.describe()}{gaps}{losses} (contents {checked})"
 
 
 def _judge_lag(status: MirrorStatus, now: datetime) -> Finding:

@@ -2,7 +2,7 @@
 
 import json
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, fields
 from datetime import datetime
 
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
@@ -24,6 +24,13 @@ class MirrorStatus:
         rejected: Why damaged or inconsistent parts of the source were not copied.
         gaps: The periods after the oldest backup that cannot be recovered.
         audited: The last key that was compared with its copy, by folder.
+        checked: When the mirror last looked for lost copies.
+        losses: For each loss that cannot be repaired, a key and the name of the newest backup when it was found.
+        lost: The keys of those losses after which no newer backup has arrived.
+        held: The backups that the mirror must have, unless it has pruned them.
+        first_pieces: The first piece that the mirror must have, by history.
+        last_pieces: The last such piece, by history.
+        retention: The retention parameters, in case the mirror loses its record.
     """
 
     name: str
@@ -36,6 +43,13 @@ class MirrorStatus:
     rejected: list[str] = field(default_factory=list)
     gaps: list[str] = field(default_factory=list)
     audited: dict[str, str] = field(default_factory=dict)
+    checked: datetime | None = None
+    losses: dict[str, str] = field(default_factory=dict)
+    lost: list[str] = field(default_factory=list)
+    held: list[str] = field(default_factory=list)
+    first_pieces: dict[str, int] = field(default_factory=dict)
+    last_pieces: dict[str, int] = field(default_factory=dict)
+    retention: dict[str, int] = field(default_factory=dict)
 
     @property
     def title(self) -> str:
@@ -47,7 +61,7 @@ class MirrorStatus:
 
     def describe(self) -> str:
         if self.until is None:
-            return f"{self.title} has no backup yet"
+            return f"{self.title} has no usable backup" if self.held else f"{self.title} has no backup yet"
         return f"{self.title} can recover up to {self.until:%Y-%m-%dT%H:%M:%SZ}"
 
 
@@ -67,7 +81,9 @@ def read_statuses(own: Bucket, namespace: str, cluster: str) -> dict[str, Mirror
         with suppress(ObjectNotFound, KeyError, TypeError, ValueError):
             document = json.loads(own.get(key))
             times = {"written": require_time(document["written"]), "until": parse_time(document["until"])}
-            statuses[document["name"]] = MirrorStatus(**document | times)
+            times["checked"] = parse_time(document.get("checked"))
+            known = {each.name: document[each.name] for each in fields(MirrorStatus) if each.name in document}
+            statuses[document["name"]] = MirrorStatus(**known | times)
     return statuses
 
 

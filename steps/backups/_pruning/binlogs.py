@@ -47,7 +47,7 @@ TOMBSTONE = "removing"
 class PrunedHistory:
     """The result of pruning one archived binlog history: the amount deleted, and why the rest is kept.
 
-    In a dry run, the counts say what would be deleted.
+    In a dry run, the counts say what would be deleted. `first_kept` is 0 if no piece is deleted.
     """
 
     history: str
@@ -55,6 +55,7 @@ class PrunedHistory:
     objects: int = 0
     uploads: int = 0
     bytes: int = 0
+    first_kept: int = 0
 
 
 @dataclass
@@ -163,6 +164,7 @@ class _Pruner:
             search = PieceSearch(archive, exact=True)
             if not any(_first_needed_pieces(search, needs)) and self._is_silent(search):
                 expected = 2 * (search.last_number - search.first.number + 1)
+                self._result.first_kept = search.last_number + 1
                 archive.bucket.each_layer(self._prefix, lambda layer: self._remove_all(layer, expected), "removed")
                 return
         needed = dict(_first_needed_pieces(search, needs)) or {
@@ -184,6 +186,7 @@ class _Pruner:
             start = kept
         if start <= deleted_before:
             return
+        self._result.first_kept = start
         is_recorded = self._record(lambda: archive.save_start(start, deleted_before))
         expected = 2 * ((start - search.start.piece) or (start - deleted_before))
 

@@ -1,4 +1,4 @@
-"""Finds source objects that have changed since they were copied.
+"""Finds source objects that have changed since they were copied. `presence` finds the copies that are lost.
 
 An audit compares one page of each folder's listing, and the next one continues there, so its cost does not grow with
 the archive. It downloads an object only if the listings cannot show that the object is unchanged.

@@ -1,6 +1,7 @@
 """Copies finished backups: bases before their differentials, and files before their manifest."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from steps.backups._pruning.candidates import cluster_of
 from steps.backups.catalog.listing import Backup
@@ -44,6 +45,32 @@ def copy_backup(sides: Sides, name: str, mirrored: Sequence[Backup]) -> bool:
     copier.put(folder + MANIFEST, content)
     log("backup-mirrored", backup=name, files=len(manifest.files), bytes=manifest.size)
     return True
+
+
+def lost_files(sides: Sides, backup: Backup, sizes: Mapping[str, int]) -> list[str]:
+    """Return what a copy with the listing `sizes` lacks. Its manifest is read only if the listings leave doubt."""
+    folder = backup_prefix(backup.name)
+    if folder + MANIFEST not in sizes:
+        return [MANIFEST]
+    has_full_size = sum(sizes.values()) - sizes[folder + MANIFEST] == backup.size
+    if has_full_size and sizes == sides.source.keys(folder):
+        return []
+    try:
+        files = Manifest.parse(sides.mirror.get(folder + MANIFEST), physical=True).files
+    except (InvalidDump, ObjectNotFound):
+        return [MANIFEST]
+    return [name for name, file in files.items() if sizes.get(folder + name) != file.size]
+
+
+def copy_again(sides: Sides, name: str, lost: Sequence[str], mirrored: Sequence[Backup]) -> None:
+    """Copy lost files. They must match the mirror's own manifest, if it still has one."""
+    if MANIFEST in lost:
+        copy_backup(sides, name, mirrored)
+        return
+    folder = backup_prefix(name)
+    manifest = Manifest.parse(sides.mirror.get(folder + MANIFEST), physical=True)
+    files = {file: manifest.files[file] for file in lost}
+    _copy_files(Copier(sides.source, sides.mirror, STREAMS), folder, replace(manifest, files=files))
 
 
 def _checked_manifest(sides: Sides, name: str, content: bytes, mirrored: Sequence[Backup]) -> Manifest:

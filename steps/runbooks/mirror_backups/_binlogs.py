@@ -5,11 +5,12 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive
-from steps.backups.binlogs.archive.layout import HISTORY, Archive, Extent, archives_of, read_archive
+from steps.backups.binlogs.archive.layout import HISTORY, Archive, Extent, read_archive
 from steps.backups.catalog.listing import Backup
 from steps.clients.s3.bucket import ObjectNotFound
 from steps.runbooks.mirror_backups._buckets import DamagedSource, Sides
 from steps.runbooks.mirror_backups._history import CLOCK_TOLERANCE, HistoryCopy, original_id
+from steps.runbooks.mirror_backups.lost_binlogs import open_copy
 
 _HISTORY_ID = re.compile(r"\d{8}-\d{6}-[\w-]+")
 
@@ -27,8 +28,9 @@ class BinlogCopy:
         self._folder = f"{FOLDER}/{sides.namespace}/{sides.cluster}/"
         self._copies: dict[str, HistoryCopy] = {}
         self._finished: set[str] = set()
-        for archive in reversed(archives_of(sides.mirror, sides.namespace, sides.cluster)):
-            self._copy_of(original_id(archive.history)).parts.append(archive.extent())
+        copies = (open_copy(sides, f"{self._folder}{name}/") for name in sides.mirror.folders(self._folder))
+        for part in sorted(filter(None, copies), key=lambda part: part.archive.history.created):
+            self._copy_of(original_id(part.archive.history)).parts.append(part)
 
     @property
     def extents(self) -> list[Extent]:

@@ -65,7 +65,7 @@ class Copier:
         self._streams = ThreadPoolExecutor(streams)
 
     def copy(self, key: str, size: int, sha256: str, content: bytes | None = None) -> None:
-        """Copy an object, unless the mirror has it. `content` saves the download.
+        """Copy an object, unless the mirror has all of it. `content` saves the download.
 
         Raises:
             DamagedSource: The object has another hash on one of the sides. Nothing was written.
@@ -77,16 +77,21 @@ class Copier:
             with closing(ObjectStream(self._source, key)) as stream:
                 content = b"".join(_blocks(stream, size))
         _require((len(content), hashlib.sha256(content).hexdigest()) == (size, sha256), key)
-        self.put(key, content)
+        self.put(key, content, matches_hash=True)
 
-    def put(self, key: str, content: bytes) -> None:
+    def put(self, key: str, content: bytes, *, matches_hash: bool = False) -> None:
+        """Write an object. Only a truncated copy is replaced."""
         try:
             self._mirror.put_new(key, content)
         except ObjectExists:
-            raise DamagedSource(f"{key} differs from its copy") from None
+            stored = self._mirror.get(key)
+            is_truncated = len(stored) < len(content) if matches_hash else content.startswith(stored)
+            if not is_truncated:
+                raise DamagedSource(f"{key} differs from its copy") from None
+            self._mirror.put(key, content)
 
     def _stream(self, key: str, size: int, sha256: str) -> None:
-        if key in self._mirror.keys(key):
+        if self._mirror.keys(key).get(key, 0) >= size:
             _require(digest_of(self._mirror, key) == sha256, key)
             return
         upload = Upload(self._mirror, key)

@@ -17,10 +17,12 @@ BINLOG_SECONDS = 3.0
 BACKUP_SECONDS = 20.0
 AUDIT_SECONDS = 900.0
 STATUS_SECONDS = 15.0
+WATCH_SECONDS = 20.0
+PRESENCE_SECONDS = 480.0
 
 
 class Follower:
-    """Runs the passes in two threads. An outage is retried, and any other error ends the run.
+    """Runs the passes in three threads. An outage is retried, and any other error ends the run.
 
     The schedule then starts a new run, which reads the Secret again.
     """
@@ -28,7 +30,7 @@ class Follower:
     def __init__(self, mirror: Mirror) -> None:
         self._mirror = mirror
         self._ended = threading.Event()
-        self._errors = {"binlogs": "", "backups": ""}
+        self._errors = {"binlogs": "", "backups": "", "lost objects": ""}
         self._listed: set[str] = set()
         self._audit_due = 0.0
 
@@ -36,6 +38,7 @@ class Follower:
         threads = [
             start_daemon(lambda: self._repeat("binlogs", self._mirror.copy_binlogs, BINLOG_SECONDS)),
             start_daemon(lambda: self._repeat("backups", self._follow_backups, BACKUP_SECONDS)),
+            start_daemon(lambda: self._repeat("lost objects", self._watch, WATCH_SECONDS)),
         ]
         report_due = time.monotonic() + BINLOG_SECONDS
         try:
@@ -43,7 +46,7 @@ class Follower:
                 for failed in wait(threads, 0.5, FIRST_COMPLETED).done:
                     failed.result()
                 if time.monotonic() >= report_due:
-                    report(self._mirror.status(self._errors["binlogs"] or self._errors["backups"]))
+                    report(self._mirror.status(next(filter(None, self._errors.values()), "")))
                     report_due = time.monotonic() + STATUS_SECONDS
         finally:
             self._ended.set()
@@ -58,6 +61,9 @@ class Follower:
                     log("mirror-interrupted", copying=subject, reason=str(error))
                 self._errors[subject] = str(error)
             self._ended.wait(seconds)
+
+    def _watch(self) -> None:
+        self._mirror.watch(PRESENCE_SECONDS)
 
     def _follow_backups(self) -> None:
         """Read the catalogs only if a backup has finished at the source, or if an audit is due."""

@@ -62,12 +62,16 @@ class HistoryCopy:
         # The archiver excludes a backup in history.json before it writes the pieces that contradict that backup.
         history = read_archive(extent.archive.bucket, extent.archive.prefix).history
         self._update_history(history, backups)
-        first = max(extent.first.number, self.parts[-1].last.number + 1 if self.parts else 0)
+        if self.parts:
+            following = self.parts[-1].last.number + 1
+        else:  # A copy that has lost its pieces may still record which ones it had pruned.
+            following = min(Archive(self._mirror, history).start().piece, extent.last.number)
+        first = max(extent.first.number, following)
         source = extent.archive
         with (
             closing(fetch_pieces(source, range(first, extent.last.number + 1), lambda _: True)) as fetched,
             closing(
-                map_ahead(lambda item: self._copy_file(source, *item), enumerate(fetched, first), PIECES_AHEAD)
+                map_ahead(lambda item: self.copy_file(source, *item), enumerate(fetched, first), PIECES_AHEAD)
             ) as stored,
         ):
             for item in stored:
@@ -88,7 +92,7 @@ class HistoryCopy:
             archive.save_history()
             self.parts[-1] = replace(part, archive=archive)
 
-    def _copy_file(self, source: Archive, number: int, item: Fetched | DamagedArchive) -> Fetched:
+    def copy_file(self, source: Archive, number: int, item: Fetched | DamagedArchive) -> Fetched:
         if isinstance(item, DamagedArchive):
             raise item
         piece = item.piece
@@ -108,7 +112,7 @@ class HistoryCopy:
         if part and not _continues(part.last, piece):
             raise DamagedSource(f"piece {piece.number} of {history.name} does not continue the copied ones")
         if part and piece.number == part.last.number + 1:
-            self._put_manifest(part.archive, piece)
+            self.put_manifest(part.archive, piece)
             self.parts[-1] = replace(part, last=piece)
         else:
             self._begin(_continuation(part, piece.number) if part else history, piece)
@@ -118,13 +122,13 @@ class HistoryCopy:
     def _begin(self, history: History, piece: Piece) -> None:
         archive = Archive(self._mirror, history)
         archive.save_start(piece.number, piece.number)
-        self._put_manifest(archive, piece)
+        self.put_manifest(archive, piece)
         archive.save_history()
         self.parts.append(Extent(archive, piece, piece, None))
         self._unbundled.clear()
         log("history-mirrored", history=history.name, first=piece.number)
 
-    def _put_manifest(self, archive: Archive, piece: Piece) -> None:
+    def put_manifest(self, archive: Archive, piece: Piece) -> None:
         """Write the same bytes as the archiver, also if the manifest was read from a bundle."""
         serialize = dumps if piece.stored.get("encryption") else encode
         self._copier.put(archive.manifest_key(piece.number), serialize(piece.stored))

@@ -1,6 +1,9 @@
 """The passes of a mirror, and the state that they report."""
 
+import threading
+import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from itertools import pairwise
@@ -13,8 +16,9 @@ from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.archive.history_choice import target_span
 from steps.backups.binlogs.archive.installations import recovery_sources
 from steps.backups.binlogs.archive.layout import Extent
-from steps.backups.catalog.listing import FAIL, Backup, Catalog, read_catalog
+from steps.backups.catalog.listing import Backup, Catalog, read_catalog
 from steps.backups.status.backups import BACKUP_OVERDUE
+from steps.backups.status.stored_pieces import LostPieces
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import StorageFull
 from steps.core.errors import Refused
@@ -23,9 +27,10 @@ from steps.orchestration._standby.records import record_keys
 from steps.runbooks.mirror_backups._audit import MAX_CHANGES, Audit
 from steps.runbooks.mirror_backups._backups import copy_backup, in_copy_order
 from steps.runbooks.mirror_backups._binlogs import BinlogCopy
-from steps.runbooks.mirror_backups._buckets import DamagedSource, Sides
+from steps.runbooks.mirror_backups._buckets import Copier, DamagedSource, Sides
 from steps.runbooks.mirror_backups._history import original_id
 from steps.runbooks.mirror_backups._retention import Retention, deliver_verdicts
+from steps.runbooks.mirror_backups.presence import Presence
 
 LAG_TOLERANCE = timedelta(minutes=5)
 """Time in addition to the archiver's maximum lag, in which the archiver and the mirror can each be restarted."""
@@ -60,7 +65,7 @@ class Survey:
 
 
 class Mirror:
-    """`copy_backups` and `copy_binlogs` can run at the same time, so that a large backup does not delay the binlogs."""
+    """`copy_backups`, `copy_binlogs` and `watch` can run at the same time, so a large backup delays nothing."""
 
     def __init__(self, sides: Sides, policy: Policy, last: MirrorStatus) -> None:
         self.sides = sides
@@ -68,19 +73,26 @@ class Mirror:
         self.copied: list[Backup] = []
         self.pruned: list[str] = []
         self._policy = policy
-        self._last = last
+        self._retention = last.retention
+        self._checked = 0.0
+        self._upkeep = threading.RLock()  # A check must not copy what a prune is deleting.
         self._rejected: list[str] = []
         self._switch_records: set[str] = set()
         self._audit = Audit(sides, last.changed, last.audited)
         self.survey = self._read_survey()
         self.binlogs = BinlogCopy(sides)
+        self.presence = Presence(sides, last, self.binlogs.extents)
+
+    def _read_backups(self) -> None:
+        sides = self.sides
+        self.backups = read_catalog(sides.mirror, leftovers=False, installation="").of(sides.cluster, sides.namespace)
 
     def _read_survey(self) -> Survey:
         sides = self.sides
         source = read_catalog(sides.source, leftovers=False)
         wanted = [each for each in source.of(sides.cluster, sides.namespace) if not each.foreign]
         wanted, foreign = recovery_sources(sides.source, source, wanted, True, None) if wanted else ([], set())
-        self.backups = read_catalog(sides.mirror, leftovers=False, installation="").of(sides.cluster, sides.namespace)
+        self._read_backups()
         pruned = sides.records.pruned()
         known = pruned | {each.name for each in self.backups}
         problems = [
@@ -100,7 +112,7 @@ class Mirror:
     def _checked_record(self, wanted: Sequence[Backup]) -> MirrorRecord:
         """Return the record with this run's parameters. The first backups decide which installation is mirrored."""
         sides = self.sides
-        record = sides.records.read() or MirrorRecord(datetime.now(UTC), [], {})
+        record = sides.records.read() or MirrorRecord(datetime.now(UTC), [], self._retention)
         owners = {*(record.owners or (each.owner for each in wanted)), *self._policy.adopt} - {""}
         for bucket, backups in ((sides.mirror, self.backups), (sides.source, wanted)):
             if other := next((each for each in backups if each.owner and each.owner not in owners), None):
@@ -110,18 +122,39 @@ class Mirror:
                     f"adopt={other.owner}. Otherwise, use another bucket or s3-prefix"
                 )
                 raise Refused.because([reason])
-        return replace(record, owners=sorted(owners), retention={**record.retention, **self._policy.retention})
+        self._retention = {**record.retention, **self._policy.retention}
+        return replace(record, owners=sorted(owners), retention=self._retention)
 
     def copy_backups(self) -> None:
         """Copy the missing backups, and prune. Pruning also follows if the mirror is full, to make room."""
         try:
-            if self.survey.record != self.sides.records.read():
-                self.sides.records.save(self.survey.record)
+            self._save_record()
             self._rejected = list(self._copy_missing())
+            self._check_presence()  # Pruning would delete the binlogs that a loss has cut off from their backup.
         except StorageFull:
             self._prune(with_binlogs=False)
             raise
         self._prune(with_binlogs=True)
+
+    def _save_record(self) -> None:
+        if self.survey.record != self.sides.records.read():
+            self.sides.records.save(self.survey.record)
+
+    def watch(self, interval: float) -> None:
+        """Look for lost copies if the last check is `interval` seconds old, or if the bucket seems to be empty."""
+        with self._upkeep:
+            is_due = not self._checked or time.monotonic() >= self._checked + interval
+            if is_due or self.presence.is_repairing or self.presence.seems_emptied(self.binlogs.extents):
+                self._check_presence()
+                self._save_record()
+
+    def _check_presence(self) -> None:
+        with self._upkeep:
+            self.presence.run(self.backups, lambda: self.binlogs.extents)
+            self._checked = time.monotonic()
+            self._switch_records.clear()  # The next pass over the binlogs compares them again.
+            if any(each.base_problem for each in self.backups):
+                self._read_backups()  # The base may be whole again.
 
     def _copy_missing(self) -> Iterator[str]:
         """Yield the reason for each backup that is rejected."""
@@ -135,12 +168,15 @@ class Mirror:
 
     def _prune(self, *, with_binlogs: bool) -> None:
         pending = self._policy.verdicts
-        retention = Retention(self.sides, self.survey.record, deliver_verdicts(pending, self.sides) if pending else [])
-        self.pruned = retention.prune_backups()
-        self.backups = [each for each in self.backups if each.name not in self.pruned]
-        # While backups are still to come, it is unknown which pieces they need.
-        if with_binlogs or self.pruned:
-            retention.prune_binlogs()
+        verified = deliver_verdicts(pending, self.sides) if pending else []
+        with self._upkeep:
+            damaged = {each.name for each in self.backups if self.presence.is_damaged(each)}
+            retention = Retention(self.sides, self.survey.record, verified, damaged)
+            self.pruned = retention.prune_backups()
+            self.backups = [each for each in self.backups if each.name not in self.pruned]
+            # While backups are still to come, it is unknown which pieces they need.
+            if with_binlogs or self.pruned:
+                self.presence.note_pruning(retention.prune_binlogs())
 
     def refresh(self) -> None:
         self.survey = self._read_survey()
@@ -152,17 +188,19 @@ class Mirror:
     def _copy_switch_records(self) -> None:
         source, mirror = self.sides.source, self.sides.mirror
         for key in record_keys(source, f"{self.sides.namespace}/{self.sides.cluster}"):
-            if key not in self._switch_records and not mirror.keys(key):
-                mirror.put_new(key, source.get(key))
+            if key not in self._switch_records and mirror.keys(key) != source.keys(key):
+                with suppress(DamagedSource):  # The mirror keeps its own copy of a changed record.
+                    Copier(source, mirror, 1).put(key, source.get(key))
             self._switch_records.add(key)
 
     def audit(self) -> None:
         self._audit.run(self.backups, self.binlogs.extents)
 
     def status(self, error: str = "") -> MirrorStatus:
-        backups, extents = self.backups, self.binlogs.extents
-        usable = [each for each in backups if each.verdict != FAIL and not each.diverged]
-        usable = [each for each in usable if not each.include] or usable
+        backups, presence = self.backups, self.presence
+        extents = list(presence.as_stored(self.binlogs.extents))
+        usable = presence.usable(backups)
+        repair = "it is copying lost objects again" if presence.is_repairing else ""
         reached = [(each.data_time, self._policy.max_age) for each in usable]
         for extent in extents:
             lag = timedelta(seconds=min(_LONGEST_ARCHIVER_LAG, extent.status.max_lag_seconds if extent.status else 0))
@@ -170,12 +208,12 @@ class Mirror:
         until, max_lag = max(reached, default=(None, timedelta(0)))
         oldest = min((each.begin for each in backups), default=datetime.now(UTC))
         return replace(
-            self._last,
+            presence.status(self.binlogs.extents, until and until.astimezone(UTC)),
             written=datetime.now(UTC),
-            until=until and until.astimezone(UTC),
             max_lag_seconds=max_lag.total_seconds(),
-            backups=len(backups),
-            error=error or self.survey.not_found,
+            backups=sum(map(presence.is_whole, backups)),
+            retention=self._retention,
+            error=error or repair or self.survey.not_found,
             changed=self._audit.changed,
             audited=self._audit.positions,
             rejected=[*self.survey.problems, *self._rejected, *self.binlogs.rejected.values()][:MAX_CHANGES],
@@ -185,7 +223,8 @@ class Mirror:
 
 def _gaps(extents: Sequence[Extent], since: datetime) -> Iterator[str]:
     for gap in (gap for extent in extents for gap in extent.last.gaps if gap.found > since):
-        yield f"from {iso(gap.after)} to the next backup (a gap in the source's archive)"
+        cause = "lost from the mirror" if isinstance(gap, LostPieces) else "a gap in the source's archive"
+        yield f"from {iso(gap.after)} to the next backup ({cause})"
     for earlier, later in pairwise(extents):
         is_continuation = original_id(earlier.archive.history) == original_id(later.archive.history)
         if is_continuation and earlier.complete_until > since:

@@ -1,20 +1,21 @@
 """Prunes a mirror by its own rules. Nothing here reads the source, so no deletion is copied."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 
 from steps.backups._mirror.record import MirrorRecord
-from steps.backups._pruning.binlogs import GRACE, prune_binlogs
+from steps.backups._pruning.binlogs import GRACE, PrunedHistory, prune_binlogs
 from steps.backups._pruning.candidates import candidates_of, cluster_of
 from steps.backups._pruning.ownership import Ownership
 from steps.backups._pruning.pieces import objects_of_pieces
 from steps.backups._pruning.record import UNKNOWN
 from steps.backups._pruning.removal import PrunePlan, apply
+from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.archive.layout import Archive, archives_of
 from steps.backups.catalog.leases import REMOVING, active_leases
-from steps.backups.catalog.listing import VERIFICATIONS, Backup, read_catalog
+from steps.backups.catalog.listing import FAIL, VERIFICATIONS, Backup, read_catalog
 from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.catalog.retention import RetentionRules, decide
 from steps.backups.dump_format.layout import backup_prefix
@@ -30,9 +31,16 @@ MIN_AGE_DAYS = 14
 
 
 class Retention:
-    """One round of pruning. `verified` names backups whose verdict has not reached the mirror yet."""
+    """One round of pruning.
 
-    def __init__(self, sides: Sides, record: MirrorRecord, verified: Sequence[str] = ()) -> None:
+    Args:
+        verified: The backups whose verdict has not reached the mirror yet.
+        damaged: The backups that have lost files, and so must not displace intact ones.
+    """
+
+    def __init__(
+        self, sides: Sides, record: MirrorRecord, verified: Sequence[str] = (), damaged: Collection[str] = ()
+    ) -> None:
         rules = dict(record.retention)
         self._min_age = timedelta(days=rules.pop("min-age-days", MIN_AGE_DAYS))
         self._rules = RetentionRules().with_text(
@@ -41,6 +49,7 @@ class Retention:
         self._sides = sides
         self._record = record
         self._verified = verified
+        self._damaged = damaged
         self._catalog = read_catalog(sides.mirror, installation="")
 
     def plan(self) -> PrunePlan:
@@ -51,8 +60,9 @@ class Retention:
         for backup, candidate in zip(backups, candidates_of(catalog, backups, leases), strict=True):
             arrived = self._arrival(backup)
             is_protected = candidate.read or catalog.at - arrived < self._min_age or backup.name in self._verified
+            verdict = FAIL if backup.name in self._damaged else candidate.verdict
             # A backup that claims a time in the future would otherwise stay the newest.
-            candidates.append(replace(candidate, moment=min(backup.begin, arrived), read=is_protected))
+            candidates.append(replace(candidate, moment=min(backup.begin, arrived), read=is_protected, verdict=verdict))
         plan = PrunePlan(self._rules, decide(candidates, self._rules, catalog.at), {})
         plan.bases.update(each.name for each in backups if each.is_base)
         plan.objects.extend(key for key in expired if cluster_of(key.split("/")[1]) == sides.cluster)
@@ -91,22 +101,26 @@ class Retention:
             self._sides.records.mark_pruned(name)
         return [name for name in plan.removed if name not in kept]
 
-    def prune_binlogs(self) -> None:
+    def prune_binlogs(self) -> list[PrunedHistory]:
         """Delete the pieces before the oldest backup. They arrived before that backup, or in the first copy."""
         mirror, namespace, cluster = self._sides.mirror, self._sides.namespace, self._sides.cluster
-        before = archives_of(mirror, namespace, cluster)
+        try:
+            before = archives_of(mirror, namespace, cluster)
+        except DamagedArchive:
+            return []  # The audit reports a history.json that it cannot restore.
         is_new = self._min_age and self._catalog.at - self._record.created < self._min_age
         if is_new or not before:
-            return
+            return []
         newest = before[0].history
         ownership = Ownership(mirror, self._catalog, namespace, cluster, [UNKNOWN, *self._record.owners])
         created = newest.cluster_created or newest.created
-        prune_binlogs(mirror, namespace, cluster, created=created, dry_run=False, ownership=ownership)
+        results = prune_binlogs(mirror, namespace, cluster, created=created, dry_run=False, ownership=ownership)
         after = archives_of(mirror, namespace, cluster)
         for name in {original_id(each.history) for each in before} - {original_id(each.history) for each in after}:
             self._sides.records.mark_pruned(name)
         for archive in after:
             _prune_files_of_continuation(archive)
+        return results
 
 
 def _prune_files_of_continuation(archive: Archive) -> None:

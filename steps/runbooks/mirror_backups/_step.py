@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from steps.backups._mirror.checks import judge_source
+from steps.backups._mirror.checks import judge_losses, judge_source
 from steps.backups._mirror.location import pending_verdicts, pulled_mirror, read_settings
 from steps.backups._mirror.status import MirrorStatus, mirror_name, read_statuses, save_status
 from steps.backups.binlogs.archive.documents import iso
@@ -97,8 +97,9 @@ class MirrorOutputs:
 def mirror_backups(options: MirrorOptions) -> MirrorOutputs:
     """Copy a cluster's backups and binlog archive to or from another bucket, and prune the copy by its own rules.
 
-    The step checks the hash of each object, and needs no backup key. It never copies a deletion or overwrites backup
-    data. It exits with code 31 if an object of the source has changed or is damaged.
+    The step checks the hash of each object, and needs no backup key. It never copies a deletion or overwrites intact
+    backup data. It exits with code 31 if an object of the source has changed or is damaged, or if the mirror has lost
+    an object that it cannot copy again.
     """
     if bool(options.to_bucket) == bool(options.from_bucket):
         raise BadParameters("Set either to-bucket=SECRET to push the backups, or from-bucket=SECRET to pull them.")
@@ -147,6 +148,14 @@ class _Run:
         return Mirror(sides, policy, self.status)
 
     def copy(self, mirror: Mirror) -> None:
+        try:
+            self._copy(mirror)
+        except StepError as error:
+            if self.status.until:  # The stored status may promise what is no longer there.
+                self._report(mirror.status(str(error)))
+            raise
+
+    def _copy(self, mirror: Mirror) -> None:
         if self._options.follow:
             Follower(mirror).run(self._report, stop_on_sigterm())
             raise Temporary("The mirror was stopped. The next run resumes where it ended.")
@@ -181,7 +190,7 @@ def _conclude(mirror: Mirror, status: MirrorStatus) -> MirrorOutputs:
     copied = f"{counted(len(mirror.copied), 'backup')} and {counted(mirror.binlogs.copied, 'binlog piece')}"
     summary = f"copied {copied}, and pruned {join_names(mirror.pruned) or 'none'}; {status.describe()}"
     outputs = _outputs(status, len(mirror.copied), len(mirror.pruned), summary)
-    if findings := judge_source(status):
+    if findings := [*judge_source(status), *judge_losses(status)]:
         message = f"{sentence(findings[0].seen)} {sentence(status.describe())}"
         raise FoundCritical(message, outputs, advice=advice_of(mirror.sides.cluster, findings))
     return outputs
