@@ -22,11 +22,12 @@ from steps.cluster.restarts.restart import RestartEvent, restart
 from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, START_SECONDS, RestartOptions
 from steps.cluster.restarts.revisions import outdated_identities, outdated_pods, update_revision
 from steps.cluster.spec.amounts import differences
+from steps.cluster.spec.sizing import POOL
 from steps.cluster.waiting import ClusterSnapshot, read_cluster
 from steps.core.documents import lookup
 from steps.core.errors import StepError, VerdictAborted
 from steps.core.log import log
-from steps.runbooks.set_resources.buffer_pool import POOL, Pool, config_with_pool, resize_members
+from steps.runbooks.set_resources.buffer_pool import Pool, config_with_pool, resize_members
 from steps.runbooks.set_resources.plan import Change
 from steps.runbooks.set_resources.rescue import of_other_version, starved_pods
 from steps.runbooks.set_resources.survey import read_servers

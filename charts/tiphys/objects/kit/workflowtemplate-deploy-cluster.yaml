@@ -8,6 +8,9 @@ metadata:
       Creates a MySQL InnoDB Cluster, or adds servers, adds Routers or changes labels on an existing one. The run succeeds
       when all members are ONLINE, all Routers are ready, and every member has received a test write through a Router.
 
+      For production, set `memory` or `profile=production`. The buffer pool, the redo log and the caches are then derived
+      from the memory. `dry-run` shows the InnoDBCluster without creating it.
+
       You can run it again at any time. It never removes servers or Routers; use *Scale cluster* for that.
 
       If volumes of an earlier cluster with this name exist, their data is reused. If one volume has transactions that the
