@@ -100,6 +100,11 @@ def test_group_that_was_started_without_the_operator_is_taken_over(platform: Pla
     executed = {server: GtidSet.parse(server.state()[0]) for server in (first, second)}
     seed = first if executed[first].contains(executed[second]) else second
     bootstrap = "SET GLOBAL group_replication_bootstrap_group"
+    # On the local platform, the stored password of the recovery channel is not valid in a new InnoDBCluster.
+    login = "SOURCE_USER = 'starter', SOURCE_PASSWORD = 'Start-1'"
+    account = ("CREATE USER starter IDENTIFIED BY 'Start-1'", "GRANT ALL ON *.* TO starter")
+    seed.run("SET sql_log_bin = 0", "SET GLOBAL super_read_only = OFF", *account)
+    seed.run(f"CHANGE REPLICATION SOURCE TO {login} FOR CHANNEL 'group_replication_recovery'")
     seed.run(f"{bootstrap} = ON", "START GROUP_REPLICATION", f"{bootstrap} = OFF")
     wait_for(lambda: seed.run("SELECT @@super_read_only") == [["0"]], "the primary to be writable")
     write(platform, "INSERT INTO kept.t VALUES (9)")
