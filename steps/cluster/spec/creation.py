@@ -114,7 +114,7 @@ def _memory_limit(resource: Cluster) -> int:
 
 
 def creation_warnings(kube: Kube, resource: Cluster, source: SourceSpec | None = None) -> Iterator[str]:
-    """Yield what may go wrong with a planned cluster, although it is no reason to refuse it."""
+    """Yield the possible problems of a planned cluster that do not cause a refusal."""
     storage_class = class_in_spec(resource)
     if storage_class and storage_class not in working_classes(kube.all("persistentvolumeclaims")):
         yield (

@@ -35,7 +35,7 @@ from steps.orchestration.diagnosis.deleted import ask_for_version, newest_backup
 
 @dataclass(frozen=True, kw_only=True)
 class Earlier:
-    """What a deployment takes over from an earlier cluster with the same name.
+    """The settings that a deployment takes over from an earlier cluster with the same name.
 
     Attributes:
         request: The request, with the earlier cluster's size and version in place of the defaults.
@@ -67,7 +67,7 @@ class Earlier:
 
 @dataclass(frozen=True, kw_only=True)
 class _Record:
-    """What the bucket has about the earlier cluster. `note` tells the user where it is from, or why it is empty."""
+    """The bucket's record of the earlier cluster. `note` names its origin, or the reason why it is empty."""
 
     note: str
     version: str = ""
@@ -118,6 +118,8 @@ def _sized(request: ClusterRequest, source: SourceSpec | None, claims: Sequence[
         sized = replace(sized, servers=max(sized.servers, servers_for(claims)))
     if request.storage == DEFAULT_REQUEST.storage:
         sized = replace(sized, storage=claims[0]["spec"]["resources"]["requests"]["storage"])
+    if source is None and not request.storage_class:
+        sized = replace(sized, storage_class=claims[0]["spec"].get("storageClassName") or "")
     return sized
 
 

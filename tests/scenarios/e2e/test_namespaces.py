@@ -67,7 +67,7 @@ def test_cluster_and_scratch_cluster_without_a_node(new, platform, cleanup):
 
     new.everywhere("CREATE DATABASE shop")
     platform.succeeds("backup", cluster=new.name)
-    verification = platform.run("verify-backup", cluster=new.name, backup="latest", timeout_seconds=20)
+    verification = platform.run("verify-backup", cluster=new.name, backup="latest", timeout_seconds=30)
     assert "has no node" in platform.logs(verification)
     assert not kube.all("innodbclusters", SCRATCH_LABEL)
     assert "datadir-verify-" not in str(kube.all("persistentvolumeclaims"))

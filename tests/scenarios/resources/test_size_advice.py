@@ -4,8 +4,9 @@ import re
 
 import pytest
 
+from steps.cluster.health.read_facts import read_facts
 from steps.cluster.spec.amounts import MIB
-from tests.help.scenarios.platform_run import UNSYNCED
+from tests.help.scenarios.platform_run import UNSYNCED, wait_for
 from tests.scenarios.conformance.conformance_cluster import Subject
 
 pytestmark = [pytest.mark.variation, pytest.mark.timeout(1800)]
@@ -28,7 +29,7 @@ def test_suggestions_give_a_cluster_memory_and_a_buffer_pool(platform, request):
     [plan] = suggested_commands(platform, cluster.name)
     done = platform.follow(platform.run_command(plan).next[0])
     assert done.phase == "Succeeded", platform.logs(done)
-    cluster.wait_until_healthy()
+    wait_for(lambda: read_facts(platform.kube, cluster.name).writes.server, "the Router to find the restarted server")
     for command in suggested_commands(platform, cluster.name):
         done = platform.run_command(command)
         assert done.phase == "Succeeded", platform.logs(done)

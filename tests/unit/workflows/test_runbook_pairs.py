@@ -248,7 +248,9 @@ def test_reap_has_time_for_the_slowest_rollback() -> None:
 def test_webhook_parameters_are_the_released_ones() -> None:
     lines = (PROJECT / "tests/data/released-webhook-parameters.txt").read_text().splitlines()
     expected: dict[str, Any] = {name: parameters for name, *parameters in map(str.split, lines)}
-    expected["restore"].append("dry-run")
+    size = ["cpu", "memory", "storage-class", "profile"]
+    expected["restore"] += ["dry-run", *size]
+    expected["deploy-cluster"] += [*size, "dry-run"]
     expected["switch-primary"].append("off-node")
     for drill in ("failover-drill", "node-drain-drill"):
         expected[drill].append("max-app-downtime-seconds")

@@ -85,7 +85,8 @@ def test_the_schedule_names_no_cluster_and_never_overlaps() -> None:
     [
         (
             "deploy-cluster",
-            {"primary", "members-online", "drills", "router-address", "seconds", "change", "summary", "git-change"},
+            {"primary", "members-online", "drills", "router-address", "seconds", "change", "summary", "git-change"}
+            | {"size", "manifest"},
         ),
         (
             "scale-cluster",

@@ -135,7 +135,10 @@ def idle_donor(**values):
 
 def wait_for_clone(donor, *pods):
     """Wait for the clone in a fake cluster that has the given pods. Time out after 10 s without progress."""
-    kube = SimpleNamespace(cluster=lambda _: {"metadata": {}}, servers=lambda _: list(pods))
+    cluster = Cluster(metadata={"name": "copy"}, spec={"instances": 1})
+    kube = SimpleNamespace(
+        cluster=lambda _: cluster, servers=lambda _: list(pods), routers=lambda _: [], all=lambda *_, **__: []
+    )
     return seed._wait_for_group(kube, "copy", SimpleNamespace(manifest=backup()), donor, 10)
 
 
@@ -236,7 +239,7 @@ def test_new_cluster_does_not_write_the_keyring_file_of_its_source(monkeypatch, 
     resource["spec"]["keyring"] = {"file": {"fileName": "keys", "storage": {"nfs": {"server": "nas", "path": "/"}}}}
     built = []
     monkeypatch.setattr("steps.clients.s3.bucket.Bucket.from_environment", MagicMock())
-    for dependency in ("client", "read_lease", "open_backup", "tls"):
+    for dependency in ("client", "read_lease", "open_backup"):
         monkeypatch.setattr(step, dependency, MagicMock())
     monkeypatch.setattr(NewCluster, "plan", lambda new, _: (new.wanted, SourceSpec.of(resource)))
     monkeypatch.setattr(step, "checked_copy", lambda _, name, source, wanted, __: copy_of(source, name, wanted))
