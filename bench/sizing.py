@@ -19,6 +19,7 @@ import click
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from steps.backups.loading.primary import wait_for_primary
+from steps.backups.loading.settings_plan import as_parameter
 from steps.clients.kube.quantities import amount
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.cluster.credentials import root_credentials
@@ -136,9 +137,11 @@ def speed(platform: Platform, megabytes: int, seconds: int, rounds: int) -> None
 def memory(platform: Platform, limits: tuple[str, ...]) -> None:
     """Measure the peak memory of servers with full buffers and 100 connections, during a backup and a clone."""
     for limit in limits:
-        is_refused = not server_size(int(amount(limit)), {}).fits
-        smallest_pool = {"mycnf": "innodb_buffer_pool_size=128M"} if is_refused else {}
-        cluster = LoadedCluster(platform, 50, memory=limit, storage="20Gi", **smallest_pool)
+        derived = server_size(int(amount(limit)), {})
+        is_refused = not derived.fits
+        # A refused size runs with its settings but without its limit, at which the server would be killed.
+        parameters = {"mycnf": as_parameter(derived.settings)} if is_refused else {"memory": limit}
+        cluster = LoadedCluster(platform, 50, storage="20Gi", **parameters)
         cluster.fill_buffers()
         command = cluster.sysbench("run", "--threads=100", "--rate=30", "--time=0")
         with subprocess.Popen(command, stdout=subprocess.DEVNULL) as clients:
@@ -156,7 +159,7 @@ def memory(platform: Platform, limits: tuple[str, ...]) -> None:
             finally:
                 clients.terminate()
         ratio = round(max(peaks) * MIB / float(amount(limit)), 2)
-        result = {"size": cluster.size, "refused": is_refused, "peak_mib": peaks, "ratio": ratio}
+        result = {"limit": limit, "size": cluster.size, "refused": is_refused, "peak_mib": peaks, "ratio": ratio}
         print(json.dumps({"bench": "sizing-memory", **result}), flush=True)
         cluster.delete()
 
