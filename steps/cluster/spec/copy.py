@@ -116,7 +116,7 @@ def _contains(actual: Any, wanted: Any) -> bool:
     if isinstance(wanted, dict):
         return all(_contains(lookup(actual, key), value) for key, value in wanted.items())
     if isinstance(wanted, list) and isinstance(actual, list):
-        return len(actual) == len(wanted) and all(map(_contains, actual, wanted))
+        return all(any(_contains(each, item) for each in actual) for item in wanted)
     return bool(actual == wanted)
 
 

@@ -17,6 +17,7 @@ from steps.cluster.operator.data_volumes import class_in_spec, size_in_spec
 from steps.cluster.resource import Cluster
 from steps.cluster.spec.amounts import FIELDS, format_amount
 from steps.cluster.spec.containers import (
+    SERVERS,
     add_resources,
     all_containers,
     container_lists,
@@ -46,12 +47,19 @@ def fit_quota(kube: Kube, cluster: Cluster) -> None:
     if "limits.memory" in required and not had_memory:
         own = settings_of(cluster.mycnf)
         spec["mycnf"] = with_settings(cluster.mycnf, server_size(server_memory(spec), own).caches, kept=own)
-    # A pod is invalid if the default limit is below its request.
-    defaults = _defaults(limit_ranges, "default")
     for container in listed_containers(spec):
-        for name, request in (lookup(container, "resources", "requests") or {}).items():
-            if name in defaults and amount(request) > amount(defaults[name]):
-                container["resources"].setdefault("limits", {}).setdefault(name, request)
+        _fit_limit_ranges(container, limit_ranges)
+
+
+def _fit_limit_ranges(container: Object, limit_ranges: Sequence[Object]) -> None:
+    """Raise a request to its minimum, except for a server's. Replace a default limit that is below the request."""
+    minimums = {} if container["name"] in SERVERS else _defaults(limit_ranges, "min")
+    defaults = _defaults(limit_ranges, "default")
+    requests = lookup(container, "resources", "requests") or {}
+    for name in requests:
+        requests[name] = max(requests[name], minimums.get(name), key=amount)
+        if name in defaults and amount(requests[name]) > amount(defaults[name]):
+            container["resources"].setdefault("limits", {}).setdefault(name, requests[name])
 
 
 def required_resources(quotas: list[Object], limit_ranges: list[Object]) -> set[str]:

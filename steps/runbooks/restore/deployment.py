@@ -10,8 +10,10 @@ from steps.backups.like import earlier_copy, sized_like
 from steps.backups.loading.settings_plan import new_cluster_settings, settings_to_deploy
 from steps.cluster.policy.production import is_production
 from steps.cluster.resource import Cluster
+from steps.cluster.spec.build import build_cluster
 from steps.cluster.spec.copy import lacking, spec_for
-from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, ClusterRequest, has_settings, new_cluster
+from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, ClusterRequest, has_settings
+from steps.cluster.spec.profiles import Profiles
 from steps.cluster.spec.source import SourceSpec
 from steps.core.errors import BadParameters
 
@@ -33,7 +35,13 @@ class Deployment:
 
 
 def plain_cluster(
-    plan: RestorePlan, cluster: str, wanted: ClusterRequest, existing: Cluster | None, *, replay: bool
+    plan: RestorePlan,
+    cluster: str,
+    wanted: ClusterRequest,
+    existing: Cluster | None,
+    *,
+    replay: bool,
+    profiles: Profiles | None = None,
 ) -> Deployment:
     """Return the deployment parameters for a restore that does not copy a cluster spec (`like` is not set)."""
     request = replace(wanted, mycnf=settings_to_deploy(plan, wanted.mycnf, existing, replay=replay))
@@ -48,7 +56,7 @@ def plain_cluster(
             warning=f"{cluster} will not have the storage, resources, mycnf, TLS, placement or service account of the "
             "backup's source, and the backup does not record them. Set like=CLUSTER to copy them from a live cluster.",
         )
-    lacks = lacking(source, new_cluster(cluster, request))
+    lacks = lacking(source, build_cluster(cluster, request, profiles or Profiles()))
     sentences = [f"{cluster} will lack these parts of {source.name}: {', '.join(lacks)}."] if lacks else []
     if is_production({ENVIRONMENT_LABEL: source.environment}):
         sentences.append(f"{source.name} is a production cluster, but by default {cluster} allows drills.")

@@ -32,10 +32,10 @@ from steps.cluster.spec.innodbcluster import (
     SETTINGS,
     VERSION,
     ClusterRequest,
-    new_cluster,
     release_of,
     version_for,
 )
+from steps.cluster.spec.profiles import read_profiles
 from steps.cluster.spec.source import SourceSpec
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, Refused
@@ -166,7 +166,8 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
     source = None
     unapplied = []
     if not options.like:
-        deployment = plain_cluster(plan, cluster, wanted, choice.resource, replay=bool(recovery))
+        profiles = None if choice.resource else read_profiles(kube, wanted.profile)
+        deployment = plain_cluster(plan, cluster, wanted, choice.resource, replay=bool(recovery), profiles=profiles)
     elif choice.resource is not None:
         deployment = resumed_copy(choice.resource, wanted)
     else:
@@ -221,7 +222,9 @@ def _physical_outputs(new: NewCluster, name: str, *, alone: bool, recovery: bool
     wanted, source = new.plan(backup)
     # Each server stores a new master key during its clone, and servers that share a keyring file must take turns.
     servers = 1 if alone or backup.recording.encrypted_tablespaces else wanted.servers
-    if existing := kube.find_cluster(cluster):
+    existing = kube.find_cluster(cluster)
+    resource = existing or preview_cluster(kube, cluster, wanted, source)
+    if existing:
         servers = existing.server_count
         if recovery and "initDB" not in existing.spec:
             wait_for_servers(kube, cluster, root_credentials(kube, existing))
@@ -230,11 +233,10 @@ def _physical_outputs(new: NewCluster, name: str, *, alone: bool, recovery: bool
     else:
         with suppress(BadParameters):  # The stored spec is only used for a warning, so ignore a damaged one.
             stored = SourceSpec.parse(backup.manifest.cluster_spec, name)
-            lacks = [*lacking(stored, new_cluster(cluster, wanted)), *stored.omitted]
+            lacks = [*lacking(stored, resource), *stored.omitted]
     if lacks:
         advice = "Add those that you need after the restore" if source else "Set like=backup to copy the source's spec"
         log("warning-given", message=f"{cluster} will lack these parts of its source: {', '.join(lacks)}. {advice}.")
-    resource = existing or preview_cluster(kube, cluster, wanted, source)
     if not existing:
         lacks += report_unapplied(cluster, backup.manifest.settings, wanted.mycnf, resource.mycnf)
     log("backup-found", backup=name, place=backup.source.place, server_version=backup.manifest.server_version)

@@ -91,7 +91,7 @@ def test_unusable_profile_creates_nothing(kube, profile, error, message):
     [
         ({"type": "Container", "default": {"memory": "256Mi"}}, "", "does not fit into 256Mi"),
         ({"type": "Container", "max": {"memory": "2Gi"}}, "4Gi", "at most 2Gi of memory, but 4Gi .* mysql"),
-        ({"type": "Container", "min": {"cpu": "100m"}}, "4Gi", "at least 100m of cpu, but 50m .* router"),
+        ({"type": "Container", "min": {"cpu": "500m"}}, "4Gi", "at least 500m of cpu, but 250m .* mysql"),
         ({"type": "Pod", "max": {"memory": "4Gi"}}, "4Gi", "but 5Gi is set for a server's pod"),
         ({"type": "PersistentVolumeClaim", "max": {"storage": "2Gi"}}, "", "at most 2Gi of storage"),
     ],
@@ -112,6 +112,16 @@ def test_quota_refuses_a_cluster_until_it_has_the_named_amount(kube, limits, key
     assert_refused(kube, Refused, f"would need {needed}:", memory="4Gi")
     hard[key] = needed
     assert create(kube, memory="4Gi")
+
+
+@variation
+def test_requests_fit_the_minimum_and_the_default_limit(kube, limits):
+    rule = {"type": "Container", "min": {"cpu": "100m"}, "default": {"cpu": "500m"}}
+    limits["limitranges"].append({"metadata": {"name": "team"}, "spec": {"limits": [rule]}})
+    containers = create(kube, memory="4Gi", cpu="2").spec["podSpec"]["containers"]
+    resources = {each["name"]: each["resources"] for each in containers}
+    assert resources["sidecar"]["requests"]["cpu"] == "100m"
+    assert resources["mysql"]["limits"]["cpu"] == "2"
 
 
 @variation

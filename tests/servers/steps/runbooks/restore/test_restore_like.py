@@ -16,7 +16,7 @@ from steps.backups.like import planned_servers
 from steps.backups.scratch.cluster import create_or_resume
 from steps.backups.scratch.records import VerificationRequest
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.spec.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest
+from steps.cluster.spec.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest, new_cluster
 from steps.cluster.spec.source import SourceSpec
 from steps.core.errors import BadParameters, Refused
 from steps.runbooks.backup.operator.manifest import Origin, write_manifest
@@ -281,3 +281,14 @@ def test_dry_run_refuses_a_copy_that_could_not_start(kube, back_up):
     back_up(chart_cluster())
     with pytest.raises(Refused, match="Secret shop-ca"):
         run(find_backup, like="backup", dry_run=True)
+
+
+@pytest.mark.variation
+def test_zones_and_the_fields_of_a_profile_are_not_reported_as_lacking(kube, back_up):
+    source = new_cluster("shop", ClusterRequest(3, 2))
+    source.spec["podSpec"]["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"].pop()
+    source.spec["imageRepository"] = "registry.example.com/mysql"
+    back_up(source)
+    assert run(find_backup).not_copied == "imageRepository"
+    set_profiles(kube, default={"imageRepository": "registry.example.com/mysql"})
+    assert run(find_backup).not_copied == ""
