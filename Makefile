@@ -110,7 +110,7 @@ bench: setup ## Run each benchmark that starts its own servers, at a small size
 	python bench/backup.py --rows 50000 --rounds 1
 	python bench/restore.py --rows 20000 --rounds 1
 	python bench/new_cluster.py --rows 20000
-	python bench/sizing.py speed --megabytes 10 --seconds 2 --rounds 1
+	! command -v sysbench || python bench/sizing.py speed --megabytes 10 --seconds 2 --rounds 1
 	python bench/import_sql.py --megabytes 5 --members 1
 	python bench/exact_copies.py json --rows 20000 --rounds 1
 	python bench/exact_copies.py indexes --megabytes 10
