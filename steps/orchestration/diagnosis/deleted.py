@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from datetime import datetime
 
@@ -9,6 +10,7 @@ from steps.backups.catalog.listing import Backup, Catalog
 from steps.backups.status.backups import catalog_or_error
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
+from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.pods import name_of
 from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL, Finding
@@ -59,6 +61,17 @@ def deleted_cluster(kube: Kube, cluster: str, severity: str = CRITICAL) -> list[
     )
     finding = Finding(CHECK, severity, seen, "the cluster was deleted, but its data was not", advice=[cure, removal])
     return [finding.in_namespace(kube.namespace)]
+
+
+def unfinished_deletion(cluster: Cluster, servers: Sequence[Object]) -> list[Finding]:
+    """Report a deleted InnoDBCluster that has outlived its servers. Operator 9.3 left one after it had restarted."""
+    if servers or not cluster.is_being_deleted:
+        return []
+    seen = f"the InnoDBCluster {cluster.name} is deleted and has no servers, but a finalizer keeps it"
+    patch = json.dumps({"metadata": {"uid": cluster.uid, "finalizers": None}})
+    command = kubectl(f"patch innodbcluster {cluster.name} -n {cluster.namespace} --type=merge -p '{patch}'")
+    action = f"If that lasts for a minute, run this, which keeps the volumes, and then run check-cluster:\n{command}"
+    return [Finding(CHECK, CRITICAL, seen, "it cannot be created again", advice=[manual(action, sentence(seen))])]
 
 
 def recreated_cluster(kube: Kube, cluster: Cluster) -> list[Finding]:

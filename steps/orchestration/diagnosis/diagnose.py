@@ -21,7 +21,7 @@ from steps.cluster.waiting import ClusterSnapshot, read_cluster
 from steps.core.advice import Advice
 from steps.orchestration.diagnosis import causes, group
 from steps.orchestration.diagnosis._sessions import read_session_causes
-from steps.orchestration.diagnosis.deleted import recreated_cluster
+from steps.orchestration.diagnosis.deleted import recreated_cluster, unfinished_deletion
 from steps.orchestration.diagnosis.resources import read_resources
 
 _CONSEQUENCES = (
@@ -89,6 +89,7 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
     # A pod that cannot be added must not delay the repair of a cluster that has data.
     has_data = cluster.is_initialized or recreated
     obstacles = [
+        *unfinished_deletion(cluster, snapshot.servers),
         *([] if has_data else startup),
         *blocking_secret,
         *resources.exhausted.values(),

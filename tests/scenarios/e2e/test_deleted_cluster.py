@@ -7,6 +7,7 @@ import pytest
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.errors import Refused
+from steps.core.polling import poll
 from tests.help.application.clients import Application, Habit
 from tests.help.application.schema import SCHEMA, install_statements
 from tests.help.scenarios.busy_cluster import assert_event_runs, assert_no_write_is_lost, wait_for_writes
@@ -27,7 +28,7 @@ def runs(runs_on_new_cluster, version):
         yield runs
 
 
-def delete_beside_application(subject):
+def delete_beside_application(subject, patience=30):
     """Delete an archived cluster while the application writes. Return the application and the last InnoDBCluster."""
     platform, kube = subject.platform, subject.kube
     # The operator starts the new group on pod 0, so the newest rows and the enabled event should be elsewhere.
@@ -44,7 +45,12 @@ def delete_beside_application(subject):
     with application.running():
         wait_for_writes(application, 50)
         kube.delete("innodbclusters", subject.name)
-        wait_for(lambda: not (kube.find_cluster(subject.name) or kube.servers(subject.name)), "the end", RUN_SECONDS)
+        wait_for(lambda: not kube.servers(subject.name), "the servers to stop", RUN_SECONDS)
+    if all(kube.find_cluster(subject.name) for _ in poll(patience, interval=1)):
+        # Oracle's operator does not always remove its finalizer.
+        released = platform.follow_by_hand(platform.run("check-cluster", cluster=subject.name).next[0])
+        assert kube.find_cluster(subject.name) is None, released.stderr
+    wait_for(lambda: not kube.find("statefulsets", subject.name), "the owned objects to be deleted")
     return application, before
 
 
@@ -110,6 +116,9 @@ def assert_recovery_works(runs, application):
 
 
 def test_cluster_of_which_only_the_volumes_remain(runs):
-    application, before = delete_beside_application(runs.subject)
+    kube, name = runs.subject.kube, runs.subject.name
+    finalizers = [*kube.cluster(name)["metadata"]["finalizers"], "example.com/never-removed"]
+    kube.patch_cluster(name, {"metadata": {"finalizers": finalizers}})
+    application, before = delete_beside_application(runs.subject, patience=1)
     assert follow_first_advice(runs.subject)["runbook"] == "deploy-cluster"
     assert_is_back(runs.subject, application, before)
