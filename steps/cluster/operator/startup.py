@@ -29,7 +29,8 @@ from steps.core.report.text import sentence
 CHECK_SECONDS = 5.0
 SETTLE_SECONDS = 30.0
 """Time for which an obstacle must last. A controller often fails once, because another object does not exist yet."""
-_FINALIZERS = ("mysql.oracle.com/cluster", "kopf.zalando.org/KopfFinalizerMarker")
+_GROUP_FINALIZER = "mysql.oracle.com/cluster"
+_FINALIZERS = (_GROUP_FINALIZER, "kopf.zalando.org/KopfFinalizerMarker")
 _VOLUME_CONTROLLER = "persistentvolume-controller"
 _IMAGE_ERRORS = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
 
@@ -177,6 +178,9 @@ def _holds_no_data(claim: Object, cluster: Cluster) -> bool:
         return False
     if not spec.get("volumeName"):
         return True
+    # The operator adds this finalizer before it creates the group, which takes writes before `createTime` is set.
+    if _GROUP_FINALIZER in cluster["metadata"].get("finalizers", ()):
+        return False
     is_new = metadata["creationTimestamp"] >= cluster["metadata"]["creationTimestamp"]
     return bool(is_new and spec["volumeName"] == f"pvc-{metadata['uid']}")
 

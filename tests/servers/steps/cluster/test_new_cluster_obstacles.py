@@ -196,6 +196,9 @@ def test_removal_keeps_every_volume_that_could_hold_data(kube):
         return [each.manual.partition("delete pvc ")[2] for each in advice]
 
     assert deleted() == ["datadir-shop-0 datadir-shop-1"]
+    cluster["metadata"]["finalizers"] = ["mysql.oracle.com/cluster"]
+    assert deleted() == ["datadir-shop-0"]
+    cluster["metadata"]["finalizers"] = []
     cluster["metadata"]["creationTimestamp"] = "2999-01-01T00:00:00Z"
     assert deleted() == ["datadir-shop-0"]
     cluster["status"] = {"createTime": "2999-01-01T00:00:00Z"}
