@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
+import time
 from contextlib import suppress
 
 from tiphys.local.process.processes import read_stat
@@ -12,6 +13,8 @@ from tiphys.local.process.processes import read_stat
 CONTAINER_VARIABLE = "TIPHYS_CONTAINER_ID"
 """Environment variable that holds the container ID in every process of a container."""
 _MARK = f"{CONTAINER_VARIABLE}=".encode()
+_EXEC_ATTEMPTS = 20
+_EXEC_PAUSE_SECONDS = 0.002
 
 
 def members(container_id: str, session: int | None = None) -> list[int]:
@@ -48,17 +51,32 @@ def kill_marked(container_ids: set[str]) -> dict[str, list[int]]:
     return found
 
 
+def _read_environment(name: str) -> bytes | None:
+    """Return None if the process has exited or belongs to another user."""
+    try:
+        with open(f"/proc/{name}/environ", "rb", buffering=0) as file:
+            return file.read(1 << 20)
+    except OSError:
+        return None
+
+
+def _environment_of(name: str) -> bytes:
+    """Return a process's environment. During execve(2), Linux shows an empty one, so that result is checked again."""
+    environment = _read_environment(name)
+    for attempt in range(_EXEC_ATTEMPTS):
+        if environment != b"":
+            break
+        time.sleep(attempt * _EXEC_PAUSE_SECONDS)
+        stat = read_stat(int(name))
+        may_be_in_exec = stat is not None and stat.state in ("R", "D")
+        environment = _read_environment(name)
+        if not may_be_in_exec:
+            break
+    return environment or b""
+
+
 def _container_id_of(name: str) -> str:
-    try:
-        handle = os.open(f"/proc/{name}/environ", os.O_RDONLY)
-    except OSError:
-        return ""  # The process has exited or belongs to another user.
-    try:
-        environment = os.read(handle, 1 << 20)
-    except OSError:
-        return ""
-    finally:
-        os.close(handle)
+    environment = _environment_of(name)
     start = environment.find(_MARK)
     if start < 0 or (start and environment[start - 1]):
         return ""

@@ -85,6 +85,15 @@ async def test_processes_left_by_an_exited_program_are_killed(tmp_path: Path) ->
     await eventually_async(lambda: members(process.container_id) == [])
 
 
+async def test_process_is_found_while_it_starts_another_program(tmp_path: Path) -> None:
+    script = 'sleep 0.001; exec sh -c "$0" "$0"'
+    process = run(tmp_path, "sh", "-c", script, script)
+    pid = await main_pid(process)
+    seen = {processes._container_id_of(str(pid)) for _ in range(10_000)}
+    await process.kill()
+    assert seen == {process.container_id}
+
+
 async def test_process_started_during_a_scan_is_found_by_the_next_scan(monkeypatch: pytest.MonkeyPatch) -> None:
     walks = [{"a": [7]}, {"a": [7, 8]}, {}]
     scanned: list[set[str]] = []
