@@ -18,6 +18,10 @@ from steps.clients.mysql.tokens import Name
 from steps.core.errors import StepError
 
 _START = Position(0, 0)
+_GRANT_TABLES = {
+    Name("mysql", table)
+    for table in ("user", "global_grants", "db", "tables_priv", "columns_priv", "procs_priv", "role_edges")
+}
 
 
 class Unappliable(StepError):
@@ -70,18 +74,24 @@ def _application_renames(statement: Statement) -> list[tuple[Name, Name]]:
     return [(old, new) for old, new in statement.renames if old.schema not in OWN_SCHEMAS]
 
 
-def changed_data(transaction: Transaction, checksum_bytes: int) -> str:
-    """Return the name of one of the application's objects that a transaction changes, or an empty string."""
-    for event in plain_events(transaction.events, checksum_bytes):
-        names = []
-        if event.type == TABLE_MAP:
-            table = read_table_map(event, checksum_bytes)
-            names = [Name(table.schema, table.table)]
-        elif (statement := _statement(event, checksum_bytes)) and not _keeps_data(statement):
-            names = _objects(statement)
-        if name := next((each for each in names if each.schema not in SYSTEM_SCHEMAS), None):
-            return str(name)
-    return ""
+def changed_data(transaction: Transaction, checksum_bytes: int, administrator: str = "root") -> str:
+    """Return one of the application's objects or accounts that a transaction changes, or an empty string."""
+    accounts = Selection(exclude_users=(administrator,))
+    events = plain_events(transaction.events, checksum_bytes)
+    return next((name for event in events for name in _changed_by(event, checksum_bytes, accounts)), "")
+
+
+def _changed_by(event: Event, checksum_bytes: int, accounts: Selection) -> list[str]:
+    if event.type == TABLE_MAP:
+        table = read_table_map(event, checksum_bytes)
+        name = Name(table.schema, table.table)
+        return [str(name)] if name.schema not in SYSTEM_SCHEMAS or name in _GRANT_TABLES else []
+    statement = _statement(event, checksum_bytes)
+    if statement is None or _keeps_data(statement):
+        return []
+    if change := parse_account_change(statement):
+        return [f"the account {each}" for each in change.accounts if accounts.user(each.user)]
+    return [str(each) for each in _objects(statement) if each.schema not in SYSTEM_SCHEMAS]
 
 
 def _statement(event: Event, checksum_bytes: int) -> Statement | None:

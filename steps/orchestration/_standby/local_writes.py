@@ -1,4 +1,4 @@
-"""Finds the transactions with which a cluster has changed the application's data by itself."""
+"""Finds the transactions with which a cluster has changed the application's data or accounts by itself."""
 
 import threading
 
@@ -78,7 +78,7 @@ class LocalWrites:
                     return
                 if not (isinstance(item, Transaction) and item.gtid.source.startswith(self._group)):
                     continue
-                if name := changed_data(item, stream.reader.checksum_bytes):
+                if name := changed_data(item, stream.reader.checksum_bytes, self._primary.credentials.user):
                     self._found[item.gtid] = f"changed {name} at {iso(item.committed)}"
                 else:
                     self.checked |= GtidSet.of([item.gtid])

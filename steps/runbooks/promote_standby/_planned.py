@@ -116,7 +116,7 @@ def _require_no_later_writes(source: Source, final: GtidSet) -> None:
     with closing(open_pieces(extent.archive, numbers, extent.last.known - final, source.keyring)) as pieces:
         for _, reader in pieces:
             for transaction in (each for each in reader.transactions() if each.gtid not in final):
-                if name := changed_data(transaction, reader.checksum_bytes):
+                if name := changed_data(transaction, reader.checksum_bytes, extent.archive.history.administrator):
                     raise StepError(
                         f"The source changed {name} after its demotion, in {transaction.gtid}. Stop that client. Then "
                         "run demote-cluster with reopen=true, and repeat the switch."
