@@ -179,7 +179,7 @@ def _local_row(namespace: Namespace, name: str, resource: Object | None, buckets
 def _add_role(row: Row, resource: InnoDBCluster, now: datetime) -> None:
     if findings := judge_role(resource, now.timestamp()):
         role = role_of(resource)
-        row.standby = {"role": role.phase, "id": role.standby_id, "age": status_of(resource).age(now.timestamp())}
+        row.standby = {"role": role.phase, "id": role.shown_id, "age": status_of(resource).age(now.timestamp())}
         row.notes += [finding.seen for finding in findings]
         if health(findings) == CRITICAL or (health(findings) != OK and row.health.outcome == OK):
             row.health = Result(health(findings), now)

@@ -8,7 +8,9 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from steps.core.parameters.spelling import normalize
+from steps.core.report.text import counted
 
+SHOWN_CHARACTERS = 200
 Intervals = tuple[tuple[int, int], ...]
 _INTERVAL = re.compile(r"(\d+)(?:-(\d+))?")
 _TAG = re.compile(r"[a-z_][a-z0-9_]{0,31}", re.IGNORECASE)
@@ -128,3 +130,9 @@ def _merge_intervals(intervals: Iterable[tuple[int, int]]) -> Intervals:
         else:
             merged.append((first, last))
     return tuple(merged)
+
+
+def describe_gtids(gtids: GtidSet) -> str:
+    text = str(gtids)
+    shown = text if len(text) <= SHOWN_CHARACTERS else f"{text[:SHOWN_CHARACTERS]}..."
+    return f"{counted(len(gtids), 'transaction')} ({shown})"

@@ -10,6 +10,7 @@ from typing import Any
 
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.retry import retry_on_conflict
+from steps.clients.mysql.gtid import GtidSet, describe_gtids
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.resource import Cluster
@@ -22,6 +23,9 @@ CREATE = "create-standby"
 FOLLOW = "follow-archive"
 DEMOTE = "demote-cluster"
 PROMOTE = "promote-standby"
+SKIPPED = "skipped-transactions"
+"""The value of `accept` for a planned switch to a standby that lacks some transactions."""
+SKIPPED_SUFFIX = "-skipped"
 
 
 class Phase(StrEnum):
@@ -53,6 +57,7 @@ class Role:
         fenced_at: Unix time at which the last demotion stopped the writes.
         opened_at: Unix time at which the fence was lifted.
         last_commit: The commit time of the source's last transaction that a promoted cluster has.
+        skipped: The part of `base` that `skip-gtid` has left out, so that the cluster lacks its changes.
     """
 
     uid: str
@@ -68,6 +73,7 @@ class Role:
     fenced_at: float = 0
     opened_at: float = 0
     last_commit: str = ""
+    skipped: str = ""
 
     @property
     def is_primary(self) -> bool:
@@ -83,8 +89,22 @@ class Role:
         return self.history.rpartition("/")[0]
 
     @property
+    def shown_id(self) -> str:
+        """The value for `to` of demote-cluster. Another site can learn of skipped transactions only from this."""
+        return self.standby_id + SKIPPED_SUFFIX if self.skipped else self.standby_id
+
+    @property
     def digest(self) -> str:
-        return hashlib.sha256(json.dumps(asdict(self)).encode()).hexdigest()[:12]
+        return hashlib.sha256(self.stored().encode()).hexdigest()[:12]
+
+    def stored(self) -> str:
+        values = asdict(self)
+        if not self.skipped:
+            del values["skipped"]  # Tiphys 0.6.0 cannot read a role with this field.
+        return json.dumps(values)
+
+    def describe_skipped(self) -> str:
+        return f"{describe_gtids(GtidSet.parse(self.skipped))} of {self.source}, which skip-gtid has left out"
 
     def describe(self) -> str:
         return {
@@ -109,6 +129,7 @@ def role_of(cluster: Cluster) -> Role:
     try:
         role = Role(**json.loads(text))
         Phase(role.phase)
+        GtidSet.parse(str(role.skipped))
     except (ValueError, TypeError):
         return Role(uid=uid, phase=Phase.UNKNOWN)
     return role if role.uid == uid else Role(uid=uid)
@@ -116,7 +137,7 @@ def role_of(cluster: Cluster) -> Role:
 
 def change_role(kube: Kube, cluster: str, old: Role, new: Role, **other_fields: object) -> Role:
     """Store a role, unless another run has changed the old one. A rollback thus excludes a late step."""
-    text = json.dumps(asdict(new))
+    text = new.stored()
 
     def change() -> Role:
         resource = kube.cluster(cluster)

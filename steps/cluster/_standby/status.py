@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass
 
 from steps.cluster._standby.role import ANNOTATION as ROLE_ANNOTATION
-from steps.cluster._standby.role import FOLLOW, Phase, Role, role_of
+from steps.cluster._standby.role import FOLLOW, SKIPPED, Phase, Role, role_of
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
 from steps.cluster.resource import Cluster
@@ -75,9 +75,14 @@ def save_status(kube: Kube, cluster: str, status: FollowerStatus) -> None:
 
 
 def new_standby_advice(cluster: Cluster) -> advice.Advice:
-    name = f"{cluster.name[:20].rstrip('-')}-{role_of(cluster).standby_id[:4]}"
+    role = role_of(cluster)
     reason = f"Create another standby from a new backup of the source. Delete {cluster.name} when that is ready."
-    return role_of(cluster).following(name, reason, like=cluster.name)
+    delay = f"{role.delay_seconds}s" if role.delay_seconds else None
+    return role.following(replacement_name(cluster), reason, like=cluster.name, delay=delay)
+
+
+def replacement_name(cluster: Cluster) -> str:
+    return f"{cluster.name[:20].rstrip('-')}-{role_of(cluster).standby_id[:4]}"
 
 
 def replacement_advice(cluster: Cluster) -> list[advice.Advice]:
@@ -111,6 +116,11 @@ def judge_role(cluster: Cluster, now: float) -> list[Finding]:
         reason = "If you know that these transactions have left no difference, accept them."
         accept = role.following(cluster.name, reason, advice.Risk.DATA_LOSS, skip_gtid=status.local_gtids)
         findings.append(Finding(CHECK, CRITICAL, seen, means, advice=[new_standby_advice(cluster), accept]))
+    if role.skipped:
+        means = f"its data may differ, so a planned switch needs accept={SKIPPED}"
+        findings.append(
+            Finding(CHECK, WARNING, f"it lacks {role.describe_skipped()}", means, advice=replacement_advice(cluster))
+        )
     means = "the standby may not be able to replace its source"
     return [*findings, *(Finding(CHECK, WARNING, seen, means, action) for seen, action in status.risks)]
 
@@ -125,7 +135,7 @@ def _judge_switch(role: Role) -> Finding:
 
 
 def _judge_follower(role: Role, status: FollowerStatus, now: float) -> Finding:
-    seen = f"it is {role.describe()} with the ID {role.standby_id}"
+    seen = f"it is {role.describe()} with the ID {role.shown_id}"
     if (age := status.age(now)) is not None:
         seen += f", and its data is {format_duration(age)} old"
     if role.delay_seconds:

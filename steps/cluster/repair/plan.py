@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from enum import Enum
 
-from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet, describe_gtids
 from steps.cluster.repair import _fence
 from steps.cluster.repair.errant import find_errant, uuids_of, with_uuids
 from steps.cluster.repair.state import FORCING, Survey
-from steps.core.report.text import counted, join_names
+from steps.core.report.text import join_names
 
 OPERATOR_SECONDS = 120
 """Time after a server's start in which the operator may restart the group. It acts only on pod events."""
@@ -21,7 +21,6 @@ LEFTOVER_SECONDS = 2
 """Time for another client to reset a variable that it has just set."""
 STUCK_SECONDS = 5
 """Time without any commit that confirms that a group is stuck."""
-SHOWN_CHARACTERS = 200
 
 
 class Kind(Enum):
@@ -149,12 +148,6 @@ def _plan_group(survey: Survey, request: Request) -> Plan:
         situation = f"{plan.situation}. Pods are stuck in Terminating; the plan is made again after they are replaced"
         return Plan(situation=situation, actions=tuple(releases))
     return plan
-
-
-def describe_gtids(gtids: GtidSet) -> str:
-    text = str(gtids)
-    shown = text if len(text) <= SHOWN_CHARACTERS else f"{text[:SHOWN_CHARACTERS]}..."
-    return f"{counted(len(gtids), 'transaction')} ({shown})"
 
 
 def _end_split(survey: Survey, request: Request) -> Plan:

@@ -6,11 +6,10 @@ from steps.backups.binlogs.archive.documents import iso
 from steps.clients.mysql.binlog.events import Transaction
 from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import query
-from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.clients.mysql.gtid import Gtid, GtidSet, describe_gtids
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster._standby.fence import Primary
 from steps.cluster.repair.errant import uuids_of, with_uuids
-from steps.cluster.repair.plan import describe_gtids
 from steps.core.errors import Temporary
 from steps.core.polling import poll
 from steps.core.threads import start_daemon

@@ -80,6 +80,13 @@ class Source:
         piece: Piece = self.piece(self.first_missing(position))
         return piece.first_commit or piece.newest
 
+    def out_of_order(self, base: GtidSet) -> GtidSet:
+        """Return the transactions of `base` that were archived well after one that it lacks."""
+        last = self.extent.last
+        first_lacking = self.extent.find(lambda piece: not base.contains(piece.known))
+        # Members can log concurrent commits in different orders, so the next piece does not count either.
+        return base & (last.known - self.piece(min(first_lacking + 1, last.number)).known)
+
     def goal(self, position: GtidSet, delay_seconds: int = 0) -> Goal:
         """Return the furthest point that a standby may reach now. The delay must not grow between calls."""
         first, last = self.extent.first, self.extent.last

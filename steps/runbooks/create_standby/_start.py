@@ -92,9 +92,12 @@ class _Search:
         if role.history not in {each.history.name for each in self._archives}:
             reason = f"{self._options.cluster} follows the history {role.history}, which these parameters do not select"
             raise Refused.because([f"{reason}: correct them, or choose another name for a new standby"])
-        return replace(
-            role, base=str(GtidSet.parse(role.base) | parse_gtids("skip-gtid", self._options.skip_gtid or ""))
-        )
+        base = GtidSet.parse(role.base)
+        if not (ignored := parse_gtids("skip-gtid", self._options.skip_gtid or "") - base):
+            return role
+        with open_primary(self._kube, self._options.cluster) as primary:
+            left_out = ignored - executed(primary.connection)
+        return replace(role, base=str(base | ignored), skipped=str(GtidSet.parse(role.skipped) | left_out))
 
     def _is_unfinished(self, cluster: Cluster) -> bool:
         """Return whether this runbook has created a cluster, which has had neither a role nor a Router since."""

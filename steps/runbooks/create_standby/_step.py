@@ -111,7 +111,7 @@ def create_standby(options: StandbyOptions) -> StandbyOutputs:
     findings = judge_role(_wait_for_follower(kube, options, earlier), time.time())
     unbound = retry_temporary(lambda: _unbound_accounts(kube, options.cluster), FAILOVER_SECONDS)
     sentences = [f"{options.cluster} is read-only, except for {unbound}.", *(sentence(each.seen) for each in findings)]
-    outputs = StandbyOutputs(role.standby_id, unbound, " ".join(sentences))
+    outputs = StandbyOutputs(role.shown_id, unbound, " ".join(sentences))
     offer(*advice_of(options.cluster, [each for each in findings if each.severity != OK]))
     if health(findings) == CRITICAL:
         raise FoundCritical(outputs.summary, outputs)

@@ -9,7 +9,7 @@ from steps.clients.kube.retry import retry_temporary
 from steps.clients.s3._time_limits import short_time_limits
 from steps.clients.s3.bucket import Bucket
 from steps.cluster._standby.fence import Primary, control_primary, open_primary
-from steps.cluster._standby.role import Phase, Role, change_role, role_of
+from steps.cluster._standby.role import SKIPPED, SKIPPED_SUFFIX, Phase, Role, change_role, role_of
 from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.events.handover import recorded_events
 from steps.cluster.events.status import read_group_events
@@ -38,14 +38,14 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
         return Bucket.from_environment()
 
     def _switch_rules(self) -> SwitchRules:
-        rules = SwitchRules.parse(self.options.transaction_seconds, self.options.accept, [PROCEDURES])
+        rules = SwitchRules.parse(self.options.transaction_seconds, self.options.accept, [PROCEDURES, SKIPPED])
         return replace(rules, workflow=self.workflow)
 
     def _role(self) -> Role:
         return role_of(self.kube.cluster(self.cluster))
 
     def plan(self) -> Plan[Role]:
-        if not (successor := self.options.to):
+        if not (successor := (self.options.to or "").removesuffix(SKIPPED_SUFFIX)):
             raise BadParameters(
                 "Set to=ID, with the output standby-id of create-standby. `tiphys clusters` shows it too."
             )
@@ -67,7 +67,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
         if archive is None:
             return Plan(refusals=[*refusals, f"{self.cluster} has no running binlog archive: run check-cluster"])
         history = archive.archive.history.name
-        refusals += self._successor_refusals(successor, history)
+        refusals += self._successor_refusals(successor, history) or self._skip_refusals(successor)
         if self.dry_run and not refusals:
             reason = "Start promote-standby at the other site first, and wait until it waits for the record."
             offer(resubmit(RUNBOOK.name, self.options, reason, Risk.DOWNTIME))
@@ -101,6 +101,16 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
         if any(each.kind == Kind.DEMOTION for each in read_records(self._own, history.rpartition("/")[0], successor)):
             return [f"the ID {successor} was used in an earlier switch: {where}"]
         return []
+
+    def _skip_refusals(self, successor: str) -> list[str]:
+        """A standby in this namespace is read directly, because `to` may be from before the skip."""
+        if SKIPPED in self._switch_rules().accepted:
+            return []
+        standbys = [role for role in map(role_of, self.kube.clusters()) if role.phase == Phase.STANDBY]
+        losses = [role.describe_skipped() for role in standbys if role.standby_id == successor and role.skipped]
+        if not losses and self.options.to == successor + SKIPPED_SUFFIX:
+            losses = ["skipped transactions, which check-cluster names at its site"]
+        return [f"the standby lacks {each}: replace the standby, or add {SKIPPED} to accept" for each in losses]
 
     def observe(self) -> AbstractContextManager[object]:
         return fail_on_sigterm()

@@ -5,12 +5,13 @@ from dataclasses import dataclass
 import click
 
 from steps.cluster import options as shared
+from steps.cluster._standby.role import SKIPPED
 from steps.cluster._switching import rules
 from steps.core.declare import option_field, parameter
 from steps.core.parameters import Text
 
 PROCEDURES = "definer-procedures"
-_STANDBY_ID = Text("the output standby-id of create-standby", "0-9a-f-", 17, example="0123456789-abcdef")
+_STANDBY_ID = Text("the output standby-id of create-standby", "0-9a-z-", 25, example="0123456789-abcdef")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -25,7 +26,7 @@ class DemoteOptions(shared.RunOptions):
         type=shared.finding_names(PROCEDURES),
         default=None,
         help=f"Obstacles to ignore, separated by commas. {PROCEDURES}: no client will write through a procedure that "
-        f"runs as an administrator. {rules.LOSSES_HELP}",
+        f"runs as an administrator. {SKIPPED}: the standby lacks what skip-gtid has left out. {rules.LOSSES_HELP}",
     )
     reopen: bool = option_field(
         type=click.BOOL, default=False, help="Revoke the record of a demoted cluster, and let it take writes again."

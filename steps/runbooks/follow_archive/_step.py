@@ -9,10 +9,11 @@ from steps.backups.loading.stranded_servers import release_servers
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3._time_limits import short_time_limits
 from steps.cluster import client
 from steps.cluster._standby.fence import Primary, admitting_operator, control_primary
-from steps.cluster._standby.role import FOLLOW, Phase, role_of
+from steps.cluster._standby.role import FOLLOW, Phase, change_role, role_of
 from steps.cluster._standby.status import replacement_advice, save_status, status_of
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
@@ -137,6 +138,7 @@ class _Follower:
                 open_source(self._kube.namespace, self._role) as source,
                 closing(Replay(primary, source, base)) as replay,
             ):
+                self._record_earlier_skips(primary, source)
                 start = replay.position()
                 while self._is_current():
                     primary.fence()
@@ -153,6 +155,14 @@ class _Follower:
                     self._status = replace(self._status, risks=self._readiness.risks(primary, source))
                     self._report()
                     time.sleep(POLL_SECONDS)
+
+    def _record_earlier_skips(self, primary: Primary, source: Source) -> None:
+        """Tiphys 0.6.0 added skipped transactions only to `base`."""
+        role = self._role
+        lacking = source.out_of_order(GtidSet.parse(role.base)) - executed(primary.connection)
+        recorded = GtidSet.parse(role.skipped)
+        if lacking - recorded:
+            change_role(self._kube, self._cluster.name, role, replace(role, skipped=str(recorded | lacking)))
 
     def _note_local_writes(self, local: LocalWrites) -> None:
         self._status = replace(

@@ -6,12 +6,14 @@ import click
 
 from steps.backups.recovery.target import GTIDS, MOMENT
 from steps.cluster import options as shared
+from steps.cluster._standby.role import SKIPPED
 from steps.core.declare import option_field, parameter
 
 DATA_LOSS = "data-loss"
 DIVERGENCE = "divergence"
 NO_ARCHIVE = "no-archive"
 NO_REPLAY = "no-replay"
+OTHER_SUCCESSOR = "other-successor"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -24,9 +26,10 @@ class PromoteOptions(shared.RunOptions):
     accept: str | None = option_field(
         type=shared.finding_names(DATA_LOSS),
         default=None,
-        help=f"Losses to accept, separated by commas. {DIVERGENCE}: the standby has local writes. {DATA_LOSS}: force "
-        f"the promotion without a record. With that, {NO_REPLAY} applies nothing more, and {NO_ARCHIVE} does not wait "
-        "for this site's bucket.",
+        help=f"Losses to accept, separated by commas. {DIVERGENCE}: the standby has local writes. {SKIPPED}: it lacks "
+        f"what skip-gtid has left out. {DATA_LOSS}: force the promotion without a record. With that, {NO_REPLAY} "
+        f"applies nothing more, {NO_ARCHIVE} does not wait for this site's bucket, and {OTHER_SUCCESSOR} confirms that "
+        "no client can write to another standby for which the source was demoted.",
     )
     clients_stopped: bool = option_field(
         type=click.BOOL,
@@ -44,7 +47,11 @@ class PromoteOptions(shared.RunOptions):
 
     @property
     def accepted(self) -> list[str]:
-        return shared.accepted_findings(self.accept, (DATA_LOSS, DIVERGENCE, NO_ARCHIVE, NO_REPLAY))
+        acceptable = (DATA_LOSS, DIVERGENCE, NO_ARCHIVE, NO_REPLAY, SKIPPED, OTHER_SUCCESSOR)
+        return shared.accepted_findings(self.accept, acceptable)
+
+    def also_accepting(self, loss: str) -> str:
+        return ",".join([*self.accepted, loss])
 
 
 @dataclass(frozen=True)

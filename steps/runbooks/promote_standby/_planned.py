@@ -10,10 +10,10 @@ from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster._standby.fence import Primary
-from steps.cluster._standby.role import Role
+from steps.cluster._standby.role import SKIPPED, Role
 from steps.cluster._standby.status import replacement_advice, status_of
 from steps.cluster.options import resubmit
-from steps.core.advice import Advice, offer
+from steps.core.advice import Advice, Risk, offer
 from steps.core.errors import StepError, Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import now, poll_until
@@ -56,16 +56,28 @@ class PlannedPromotion(Promotion):
         if reason := goal.obstacle or status_of(self.resource).failure:
             advice = [*replacement_advice(self.resource), self._forcing()]
             return Plan(refusals=[f"the standby cannot reach its source's last transaction: {reason}"], advice=advice)
+        if role.skipped and SKIPPED not in self.options.accepted:
+            return self._refuse_skipped(role)
         if self.dry_run:
             offer(resubmit(RUNBOOK.name, self.options, "The run waits for the demotion, so start it first."))
         delayed = (
             "The delayed transactions are applied while no site takes writes. Run create-standby with delay=0 first."
         )
         actions = [
-            f"wait for the record of demote-cluster on {role.source}, with to={role.standby_id}",
-            "apply all of its transactions, and take over its enabled events",
+            f"wait for the record of demote-cluster on {role.source}, with to={role.shown_id}",
+            "apply its remaining transactions, and take over its enabled events",
         ]
         return Plan(found=Found(role), actions=actions, warnings=[delayed] if role.delay_seconds else [])
+
+    def _refuse_skipped(self, role: Role) -> Plan[Found]:
+        loss = f"the standby lacks {role.describe_skipped()}"
+        reason = f"{sentence(loss)} A switch loses these changes, and the old primary then needs a new copy."
+        accept = self.options.also_accepting(SKIPPED)
+        switch = resubmit(RUNBOOK.name, self.options, reason, Risk.DATA_LOSS, accept=accept)
+        return Plan(
+            refusals=[f"{loss}: replace the standby, or add {SKIPPED} to accept"],
+            advice=[*replacement_advice(self.resource), switch],
+        )
 
     def _forcing(self) -> Advice:
         reason = "If the source is lost, this dry run shows what a forced promotion would cost."
@@ -100,7 +112,7 @@ class PlannedPromotion(Promotion):
             is_current = source.extent.complete_until.timestamp() >= self._started_at
             if demotion and is_current and source.extent.last.known.contains(GtidSet.parse(demotion.gtids)):
                 return demotion
-            missing = f"the record of demote-cluster with to={role.standby_id}"
+            missing = f"the record of demote-cluster with to={role.shown_id}"
             if demotion:
                 missing = "a current archive, which shows that the record is still valid"
             if replay.advance(source.goal(replay.position(), role.delay_seconds)) and missing != announced:

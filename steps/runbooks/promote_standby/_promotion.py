@@ -74,10 +74,11 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
             return Plan(refusals=[f"{self.cluster} is {role.describe()}"])
         plan = retry_temporary(partial(self._plan_standby, role), FAILOVER_SECONDS if self.interrupted else 0)
         archiving = [] if NO_ARCHIVE in self.options.accepted else ["start the cluster's own binlog archive"]
+        losing = [f"lose {role.describe_skipped()}"] if role.skipped else []
         risks = [sentence(f"{seen}: {action}") for seen, action in status_of(self.resource).risks]
         return replace(
             plan,
-            actions=[*archiving, *plan.actions, opening],
+            actions=[*archiving, *plan.actions, *losing, opening],
             warnings=[*plan.warnings, *risks],
             seconds=self.options.wait_seconds + 3600,
         )
@@ -134,7 +135,7 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
             change_role(self.kube, self.cluster, found.role, replace(role, phase=Phase.OPENING))
 
     def _record_use(self, primary: Primary, role: Role, local: LocalWrites) -> None:
-        gtids = GtidSet.parse(role.base) | primary.confirmed_gtids()
+        gtids = (GtidSet.parse(role.base) - GtidSet.parse(role.skipped)) | primary.confirmed_gtids()
         writes = local.describe()
         if reason := self._divergence_refusal(writes):
             raise StepError(sentence(reason))
@@ -193,10 +194,12 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
         if summary or not role.opened_at:
             return PromoteOutputs(summary or f"{self.cluster} is {role.describe()}.")
         if not role.fenced_at:
-            loss = f"It lacks everything that {role.source} committed after {role.last_commit}."
+            skipped = f", and {role.describe_skipped()}" if role.skipped else ""
+            loss = f"It lacks everything that {role.source} committed after {role.last_commit}{skipped}."
             return PromoteOutputs(f"{self.cluster} takes the writes. {loss}", None, role.last_commit)
         seconds = round(role.opened_at - role.fenced_at, 3)
-        result = f"It has every transaction of {role.source}, and no site took writes for {seconds:.1f} s."
+        content = f"lacks {role.describe_skipped()}" if role.skipped else f"has every transaction of {role.source}"
+        result = f"It {content}, and no site took writes for {seconds:.1f} s."
         return PromoteOutputs(f"{self.cluster} takes the writes. {result}", seconds, role.last_commit)
 
 

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from steps.clients.s3._time_limits import short_time_limits
+from steps.cluster._standby.role import SKIPPED
 from steps.core.declare import option_field, step
 from steps.core.errors import BadParameters
 from steps.orchestration._standby.preflight import PreflightOutputs, dry_by_default
@@ -20,7 +21,8 @@ class PreflightOptions(PromoteOptions):
 def _change(options: PromoteOptions) -> Promotion:
     if DATA_LOSS in options.accepted:
         return ForcedPromotion(options)
-    if options.until or options.before_gtid or options.clients_stopped or set(options.accepted) - {DIVERGENCE}:
+    forced_losses = set(options.accepted) - {DIVERGENCE, SKIPPED}
+    if options.until or options.before_gtid or options.clients_stopped or forced_losses:
         raise BadParameters(f"These parameters are for a forced promotion. Add {DATA_LOSS} to accept, or omit them.")
     return PlannedPromotion(options)
 
