@@ -3,16 +3,18 @@
 import json
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
+from datetime import UTC, datetime
 
 from steps.cluster._standby.role import ANNOTATION as ROLE_ANNOTATION
-from steps.cluster._standby.role import FOLLOW, SKIPPED, Phase, Role, role_of
+from steps.cluster._standby.role import CREATE, FOLLOW, SKIPPED, Phase, Role, role_of
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
 from steps.cluster.resource import Cluster
 from steps.core import advice
 from steps.core.report.text import format_duration
 from steps.core.submission import submit
+from steps.core.timestamps import format_time
 
 ANNOTATION = "tiphys.dev/standby-status"
 CHECK = "standby"
@@ -20,6 +22,27 @@ MAX_SILENCE_SECONDS = 120
 LAG_TOLERANCE_SECONDS = 60
 """Time in addition to the archiver's maximum lag and the standby's delay."""
 _AT_RISK = "a forced promotion would lose the later writes"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Successor:
+    """Another standby, for which the source was demoted at the Unix time `since`.
+
+    Attributes:
+        cluster: Its namespace and name, if the source's bucket shows its promotion.
+        is_followed: Whether the source has taken the way back, so that its archive has the successor's writes.
+    """
+
+    standby_id: str
+    since: float
+    cluster: str = ""
+    is_followed: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.cluster} (standby {self.standby_id})" if self.cluster else f"the standby {self.standby_id}"
+
+    def describe(self) -> str:
+        return f"the source handed the writes to {self} at {format_time(datetime.fromtimestamp(self.since, UTC))}"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -53,6 +76,7 @@ class FollowerStatus:
     failure: str = ""
     cure: str = ""
     risks: Sequence[Sequence[str]] = ()
+    successor: Successor | None = None
 
     def age(self, now: float) -> float | None:
         """Return the age of the data at the last report, or its present age if the reports have stopped."""
@@ -64,14 +88,17 @@ def status_of(cluster: Cluster) -> FollowerStatus:
     """Return the last report for the cluster's current role. `written` is 0 if there is none."""
     standby_id = role_of(cluster).standby_id
     with suppress(KeyError, ValueError, TypeError):
-        status = FollowerStatus(**json.loads(cluster.annotations[ANNOTATION]))
+        values = json.loads(cluster.annotations[ANNOTATION])
+        status = FollowerStatus(**values)
         if status.standby_id == standby_id:
-            return status
+            return replace(status, successor=Successor(**values["successor"])) if status.successor else status
     return FollowerStatus(standby_id=standby_id)
 
 
 def save_status(kube: Kube, cluster: str, status: FollowerStatus) -> None:
-    kube.annotate(CLUSTERS, cluster, {ANNOTATION: json.dumps(asdict(status))})
+    # Tiphys 0.6.0 cannot read a status with the field `successor`.
+    values = {name: value for name, value in asdict(status).items() if value is not None}
+    kube.annotate(CLUSTERS, cluster, {ANNOTATION: json.dumps(values)})
 
 
 def new_standby_advice(cluster: Cluster) -> advice.Advice:
@@ -99,6 +126,16 @@ def _backup_advice(role: Role) -> advice.Advice:
     # Advice to submit a runbook means this installation, where the standby may have the same name as its source.
     action = "Run this at the source's site. If the standby reads a mirror, wait until that has the backup."
     return advice.manual(f"{action}\n{backup.command(namespace)}", reason)
+
+
+def successor_advice(role: Role, successor: Successor) -> advice.Advice:
+    namespace, _, source = role.source.partition("/")
+    successor_namespace, _, name = successor.cluster.partition("/")
+    reason = f"If {source} follows {successor}, this standby gets the new writes through its archive."
+    if successor_namespace == namespace and not role.location:
+        return submit(CREATE, reason, cluster=source, from_cluster=name)
+    action = f"After that promotion, run {CREATE} for {source} at its site, or create a standby of the new primary"
+    return advice.manual(f"{action}; see docs/standby.md#several-standbys.", reason)
 
 
 def judge_role(cluster: Cluster, now: float) -> list[Finding]:
@@ -147,6 +184,12 @@ def _judge_follower(role: Role, status: FollowerStatus, now: float) -> Finding:
         return Finding(
             CHECK, CRITICAL, f"{seen}; it has stopped: {status.failure}", _AT_RISK, advice=advice.loads(status.cure)
         )
+    if successor := status.successor:
+        seen += f"; {successor.describe()}"
+        if not successor.is_followed:
+            means = "it gets none of the later writes, and its promotion would create a second primary"
+            return Finding(CHECK, CRITICAL, seen, means, advice=[successor_advice(role, successor)])
+        seen += ", and now follows that cluster, so its own lag adds to the age"
     tolerance = status.max_lag_seconds + LAG_TOLERANCE_SECONDS
     if not status.interruption and status.written - status.archived_until > tolerance:
         seen += f"; the source's archive has not advanced for {format_duration(now - status.archived_until)}"

@@ -3,12 +3,12 @@
 import hashlib
 import re
 import secrets
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 from enum import StrEnum
 
-from steps.backups.binlogs.archive.documents import Document, decode, encode
+from steps.backups.binlogs.archive.documents import Document, History, decode, encode
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.conditional import probe_key
@@ -79,11 +79,30 @@ def record_keys(bucket: Bucket, cluster: str = "") -> list[str]:
 
 def read_records(bucket: Bucket, cluster: str = "", standby_id: str = "") -> list[Record]:
     """Return the promotions, and the demotions that are not revoked, newest first."""
+    return list(_valid_records(bucket, cluster, standby_id))
+
+
+def _valid_records(bucket: Bucket, cluster: str, standby_id: str = "") -> Iterator[Record]:
     keys = [key for key in record_keys(bucket, cluster) if standby_id in key]
     revoked = tuple(
         key.removesuffix(f"{Kind.REVOCATION}.json") for key in keys if key.endswith(f".{Kind.REVOCATION}.json")
     )
-    return [decode(key, bucket.get(key), Record.parse) for key in keys if not key.startswith(revoked)]
+    return (decode(key, bucket.get(key), Record.parse) for key in keys if not key.startswith(revoked))
+
+
+def standing_demotion(bucket: Bucket, history: History) -> Record | None:
+    """Return the demotion of a history's cluster, unless it is revoked or that cluster was promoted since."""
+    newest = next(_valid_records(bucket, f"{history.namespace}/{history.cluster}"), None)
+    if newest is None or newest.kind != Kind.DEMOTION:
+        return None
+    is_of_earlier_cluster = newest.history != original(history.name) and newest.time < history.created.timestamp()
+    return None if is_of_earlier_cluster else newest
+
+
+def promoted_cluster(bucket: Bucket, standby_id: str) -> str:
+    """Return ``NAMESPACE/CLUSTER`` of a promoted standby. It is empty if that standby writes to another bucket."""
+    promotions = (each for each in _valid_records(bucket, "", standby_id) if each.kind == Kind.PROMOTION)
+    return next((each.history.rpartition("/")[0] for each in promotions), "")
 
 
 def original(history: str) -> str:

@@ -14,7 +14,10 @@ from steps.backups.encryption import Keyring
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.cluster._standby.role import Role
+from steps.cluster._standby.status import Successor
+from steps.cluster.repair.errant import uuids_of
 from steps.core.polling import now
+from steps.orchestration._standby.records import promoted_cluster, standing_demotion
 
 REFRESH_SECONDS = 10
 SILENCE = timedelta(seconds=30)
@@ -48,7 +51,7 @@ class Source:
         except ObjectNotFound:
             raise DamagedArchive(f"The source's archive {self.bucket.url(self._prefix)} does not exist.") from None
         self._refreshed_at = now()
-        self._successor = self._find_successor()
+        self._newer_history = self._find_newer_history()
 
     def look_for_pieces(self) -> None:
         """Like `refresh`, but usually with one request."""
@@ -58,12 +61,27 @@ class Source:
             while True:
                 self.extent = replace(self.extent, last=self.piece(self.extent.last.number + 1))
 
-    def _find_successor(self) -> str:
+    def _find_newer_history(self) -> str:
         history, end = self.extent.archive.history, self.extent.complete_until
         if datetime.now(UTC) - end < SILENCE:
             return ""
         others = archives_of(self.bucket, history.namespace, history.cluster)
         return next((each.history.id for each in others if each.history.created > end), "")
+
+    def other_successor(self, standby_id: str) -> Successor | None:
+        """Return the standby that has the right to take the source's writes, if that is not `standby_id`."""
+        history = self.extent.archive.history
+        demotion = standing_demotion(self.bucket, history)
+        if demotion is None or demotion.standby_id == standby_id:
+            return None
+        final = GtidSet.parse(demotion.gtids)
+        later = self.extent.last.known - final
+        return Successor(
+            standby_id=demotion.standby_id,
+            since=demotion.time,
+            cluster=promoted_cluster(self.bucket, demotion.standby_id),
+            is_followed=bool(uuids_of(later) - {history.group}),
+        )
 
     def first_missing(self, position: GtidSet) -> int:
         """Return the number of the first piece with a transaction outside `position`, or else the next number."""
@@ -101,9 +119,8 @@ class Source:
             return gap in piece.gaps or (delay_seconds > 0 and piece.newest > due)
 
         if not is_withheld(last):
-            return Goal(
-                last.number, last.known, self._successor and f"the source has the new history {self._successor}"
-            )
+            ending = self._newer_history and f"the source has the new history {self._newer_history}"
+            return Goal(last.number, last.known, ending)
         numbers = range(max(self._first_withheld, first.number), last.number)
         self._first_withheld = gallop(numbers, lambda number: is_withheld(self.piece(number)))
         piece = self.piece(self._first_withheld)

@@ -1,7 +1,7 @@
 """Fences a cluster, and stores the record with which its successor can be promoted."""
 
 import time
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from dataclasses import asdict, replace
 from functools import cached_property, partial
 
@@ -21,7 +21,7 @@ from steps.core.report.text import join_names
 from steps.core.termination import fail_on_sigterm
 from steps.orchestration._standby.opening import FAILOVER_SECONDS, alter_events
 from steps.orchestration._standby.own_archive import patience, run_schedule_now, running_archive, wait_until_archived
-from steps.orchestration._standby.records import Kind, Record, follows, read_records, require_writable
+from steps.orchestration._standby.records import Kind, Record, follows, promoted_cluster, read_records, require_writable
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.demote_cluster._options import PROCEDURES, DemoteOptions, DemoteOutputs
 from steps.runbooks.demote_cluster._writers import fence_at_quiet_moment, unbound_writers, wait_for_events
@@ -179,8 +179,13 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
 
     def conclude(self, found: Role) -> None:
         run_schedule_now(self.kube, self.cluster)
-        action = "Run promote-standby at the other site, unless it is already waiting, and move the clients there."
-        offer(manual(action, f"No site takes writes until the standby {found.standby_id} is promoted."))
+        with suppress(StepError):
+            if successor := promoted_cluster(self._own, found.standby_id):
+                action = f"Let {self.cluster} follow it with create-standby; see docs/standby.md#the-way-back."
+                offer(manual(action, f"{successor} has been promoted, and takes the writes."))
+                return
+        action = "Run promote-standby at the other site, unless it is waiting or has run, and move the clients there."
+        offer(manual(action, f"Unless the standby {found.standby_id} is promoted, no site takes writes."))
 
     def outputs(self, summary: str, found: Role | None) -> DemoteOutputs:
         role = self._role()

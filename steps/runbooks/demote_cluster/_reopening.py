@@ -10,7 +10,7 @@ from steps.core.log import log
 from steps.core.submission import submit
 from steps.orchestration._standby.opening import open_cluster, prove_open, reopen, resume_opened_events
 from steps.orchestration._standby.preflight import with_claim
-from steps.orchestration._standby.records import Kind, Record, read_records
+from steps.orchestration._standby.records import Kind, Record, promoted_cluster
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.demote_cluster._options import DemoteOptions, DemoteOutputs
 from steps.runbooks.demote_cluster.runbook import RUNBOOK
@@ -68,5 +68,5 @@ class Reopening(Change[DemoteOptions, DemoteOutputs, Role]):
 def _known_promotion(role: Role) -> str:
     """Return a refusal if this site's bucket shows a promotion. It does not if the standby has its own bucket."""
     with closing(Bucket.from_environment()) as own:
-        is_used = any(each.kind == Kind.PROMOTION for each in read_records(own, standby_id=role.standby_id))
+        is_used = bool(promoted_cluster(own, role.standby_id))
     return f"the standby {role.standby_id} has recorded its promotion: follow it with create-standby" if is_used else ""

@@ -14,7 +14,7 @@ from steps.clients.s3._time_limits import short_time_limits
 from steps.cluster import client
 from steps.cluster._standby.fence import Primary, admitting_operator, control_primary
 from steps.cluster._standby.role import FOLLOW, Phase, change_role, role_of
-from steps.cluster._standby.status import replacement_advice, save_status, status_of
+from steps.cluster._standby.status import FollowerStatus, replacement_advice, save_status, status_of
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.resource import Cluster
@@ -24,12 +24,12 @@ from steps.core import advice
 from steps.core.declare import TargetOptions, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-from steps.core.polling import poll
+from steps.core.polling import now, poll
 from steps.core.termination import stop_on_sigterm
 from steps.orchestration._standby.changes import Unappliable
 from steps.orchestration._standby.local_writes import LocalWrites
 from steps.orchestration._standby.replay import Replay
-from steps.orchestration._standby.source import Source, open_source
+from steps.orchestration._standby.source import REFRESH_SECONDS, Source, open_source
 from steps.runbooks.follow_archive._readiness import Readiness
 
 POLL_SECONDS = 1.0
@@ -91,6 +91,7 @@ class _Follower:
             self._status = replace(self._status, role=self._role.digest, failure="", cure="")
         self._reported = replace(self._status, written=0)
         self._readiness = Readiness()
+        self._records_due = 0.0
 
     def run(self) -> None:
         while self._is_current():
@@ -146,6 +147,7 @@ class _Follower:
                     position = replay.position()
                     goal = source.goal(position, self._role.delay_seconds)
                     self._note_progress(source, position)
+                    self._note_successor(source)
                     has_arrived = replay.advance(goal)
                     if has_arrived and goal.obstacle:
                         raise StepError(goal.obstacle, advice=replacement_advice(self._cluster))
@@ -180,13 +182,17 @@ class _Follower:
             interruption="",
         )
 
+    def _note_successor(self, source: Source) -> None:
+        """The archiver of a demoted source keeps reporting progress, although the writes have moved."""
+        if now() >= self._records_due:
+            self._status = replace(self._status, successor=source.other_successor(self._role.standby_id))
+            self._records_due = now() + REFRESH_SECONDS
+        if (successor := self._status.successor) and not successor.is_followed:
+            self._status = replace(self._status, until=min(self._status.until, successor.since))
+
     def _report(self) -> None:
         old, new = self._reported, self._status
-        is_news = (old.failure, bool(old.local_writes), bool(old.interruption)) != (
-            new.failure,
-            bool(new.local_writes),
-            bool(new.interruption),
-        )
+        is_news = _problems(old) != _problems(new)
         if is_news:
             log("follower-state-changed", problem=new.failure or new.interruption or new.local_writes)
         if is_news or time.time() - old.written >= REPORT_SECONDS:
@@ -205,6 +211,10 @@ class _Follower:
             reason = "Skip the transaction. The standby lacks its changes, unless you repeat them at the source."
             cures.append(self._role.following(self._cluster.name, reason, advice.Risk.DATA_LOSS, skip_gtid=error.gtid))
         return cures
+
+
+def _problems(status: FollowerStatus) -> tuple[object, ...]:
+    return status.failure, bool(status.local_writes), bool(status.interruption), status.successor
 
 
 def _lock_holder(cluster: Cluster) -> str:

@@ -15,7 +15,7 @@ from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.prepared_xa import announce_prepared
 from steps.cluster._standby.fence import Primary, open_primary
 from steps.cluster._standby.role import Role
-from steps.cluster._standby.status import status_of
+from steps.cluster._standby.status import Successor, status_of
 from steps.cluster.events.status import ENABLED, _read_events
 from steps.cluster.operator.accounts import sql_command
 from steps.cluster.options import resubmit
@@ -27,7 +27,7 @@ from steps.orchestration._standby.preflight import with_claim
 from steps.orchestration._standby.replay import Replay
 from steps.orchestration._standby.source import Goal, Source, open_source
 from steps.orchestration.frame.change import Plan
-from steps.runbooks.promote_standby._options import NO_REPLAY, PromoteOptions
+from steps.runbooks.promote_standby._options import NO_REPLAY, OTHER_SUCCESSOR, PromoteOptions
 from steps.runbooks.promote_standby._planned import find_demotion
 from steps.runbooks.promote_standby._promotion import Found, Promotion
 from steps.runbooks.promote_standby.runbook import RUNBOOK
@@ -52,7 +52,22 @@ class ForcedPromotion(Promotion):
             reason = "a bucket cannot fence the source, and silence does not prove that it is down"
             plan.refusals.append(f"{reason}: stop its clients, then set clients-stopped=true")
             plan.advice = [self._repetition(" ".join(plan.warnings))]
+        if successor := plan.found and plan.found.successor:
+            return self._with_successor(plan, successor)
         return plan
+
+    def _with_successor(self, plan: Plan[Found], successor: Successor) -> Plan[Found]:
+        danger = f"{successor.describe()}, so this would be a second primary without that cluster's latest writes"
+        if OTHER_SUCCESSOR in self.options.accepted:
+            action = f"take the writes in place of the standby {successor.standby_id}"
+            return replace(plan, actions=[*plan.actions, action], warnings=[*plan.warnings, sentence(danger)])
+        reason = f"{sentence(danger)} Do this only if {successor} is lost too, and no client can write to it."
+        advice = [
+            manual(f"Move the clients to {successor}. If it is not promoted yet, promote it.", sentence(danger)),
+            self._repetition(reason, accept=self.options.also_accepting(OTHER_SUCCESSOR)),
+        ]
+        refusal = f"{danger}: if it is lost too, stop its clients, and add {OTHER_SUCCESSOR} to accept"
+        return replace(plan, refusals=[refusal, *plan.refusals], advice=advice)
 
     def describe_refusal(self, plan: Plan[Found]) -> str:
         return "\n".join([super().describe_refusal(plan), *(line for each in plan.warnings for line in wrapped(each))])
@@ -68,6 +83,7 @@ class ForcedPromotion(Promotion):
         try:
             with open_source(self.kube.namespace, role) as source:
                 goal, following = self._goal(source, position)
+                successor = source.other_successor(role.standby_id)
                 end = (
                     iso(source.piece(goal.number).newest) if goal.gtids - position else self._last_commit(primary, role)
                 )
@@ -83,7 +99,9 @@ class ForcedPromotion(Promotion):
             *([sentence(f"the replay ends early, because {goal.obstacle}")] if goal.obstacle else []),
         ]
         action = f"apply the archive of {role.source} up to the target or its end, and lose all later writes"
-        return Plan(found=Found(role), actions=[action], warnings=warnings, state={"replays": True})
+        return Plan(
+            found=Found(role, successor=successor), actions=[action], warnings=warnings, state={"replays": True}
+        )
 
     def _plan_without_replay(self, primary: Primary, role: Role, why: str) -> Plan[Found]:
         if self._target and not self._target.is_latest:
@@ -96,7 +114,14 @@ class ForcedPromotion(Promotion):
             f"The source's archive is not read: {why}.",
         ]
         action = f"lose all writes of {role.source} that the standby has not applied yet"
-        return Plan(found=Found(role, replays=False), actions=[action], warnings=warnings)
+        found = Found(role, replays=False, successor=self._last_known_successor(role))
+        return Plan(found=found, actions=[action], warnings=warnings)
+
+    def _last_known_successor(self, role: Role) -> Successor | None:
+        if NO_REPLAY in self.options.accepted:  # Otherwise, the source's bucket has just failed.
+            with suppress(StepError), open_source(self.kube.namespace, role) as source:
+                return source.other_successor(role.standby_id)
+        return status_of(self.resource).successor
 
     def _goal(self, source: Source, position: GtidSet) -> tuple[Goal, datetime | None]:
         """Return the end of the replay, and the time of the first commit that the target leaves out."""
@@ -141,7 +166,7 @@ class ForcedPromotion(Promotion):
         except (Temporary, _BadTarget):
             raise
         except StepError as error:
-            accept = ",".join([*self.options.accepted, NO_REPLAY])
+            accept = self.options.also_accepting(NO_REPLAY)
             reason = "This opens the standby as it is, and loses the transactions that it has not applied."
             error.advice = [self._repetition(reason, accept=accept, until="latest", before_gtid=None)]
             raise

@@ -47,12 +47,15 @@ class PlannedPromotion(Promotion):
         try:
             with open_source(self.kube.namespace, role) as source:
                 goal = source.goal(GtidSet.parse(role.base) | executed(primary.connection))
+                successor = source.other_successor(role.standby_id)
         except StepError as error:
             if self.interrupted and isinstance(error, Temporary):
                 raise
             return Plan(
                 refusals=[f"the source's archive cannot be read: {str(error).rstrip('.')}"], advice=[self._forcing()]
             )
+        if successor:
+            return Plan(refusals=[f"{successor.describe()}, so it cannot hand them to this standby"])
         if reason := goal.obstacle or status_of(self.resource).failure:
             advice = [*replacement_advice(self.resource), self._forcing()]
             return Plan(refusals=[f"the standby cannot reach its source's last transaction: {reason}"], advice=advice)

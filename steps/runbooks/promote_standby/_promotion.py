@@ -15,7 +15,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster._backup_lock import backup_lock_holders
 from steps.cluster._standby.fence import Primary, admitting_operator, control_primary, open_primary
 from steps.cluster._standby.role import Phase, Role, change_role, role_of
-from steps.cluster._standby.status import new_standby_advice, status_of
+from steps.cluster._standby.status import Successor, new_standby_advice, status_of
 from steps.cluster.client import CLUSTERS
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
@@ -42,10 +42,11 @@ ARCHIVER_START_SECONDS = 300
 
 @dataclass(frozen=True)
 class Found:
-    """The role, and whether the source's archive is to be read."""
+    """The role, whether the source's archive is to be read, and another standby that the source was demoted for."""
 
     role: Role
     replays: bool = True
+    successor: Successor | None = None
 
 
 class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
