@@ -226,6 +226,10 @@ rules:
   - apiGroups: [""]
     resources: ["pods"]
     verbs: ["patch"]
+  # A delayed standby waits for a promotion that has a target.
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflows"]
+    verbs: ["list"]
 ---
 # The step that restores a physical backup needs this in addition to the runbook role. It replaces the new cluster's
 # root password and deletes its donor Secret. The names vary, so RBAC cannot restrict the rule to those two Secrets.

@@ -20,6 +20,9 @@ OVER = ("Succeeded", "Failed", "Error")
 FAILED = ("Failed", "Error")
 """Phases of a failed workflow, including one in which only the exit handler failed."""
 
+NOT_COMPLETED = "workflows.argoproj.io/completed!=true"
+"""Label selector that also matches the runs that Argo's controller has not seen yet."""
+
 INSTANCE_LABEL = "workflows.argoproj.io/controller-instanceid"
 """Label that assigns a Workflow to the Argo controller with that instance ID.
 

@@ -107,9 +107,12 @@ class Source:
 
     def goal(self, position: GtidSet, delay_seconds: int = 0) -> Goal:
         """Return the furthest point that a standby may reach now. The delay must not grow between calls."""
+        goal = self._goal_in_history(position, delay_seconds)
+        fork = self.extent.archive.history.ended_by
+        return replace(goal, obstacle=f"the source's history forked {fork}") if fork else goal
+
+    def _goal_in_history(self, position: GtidSet, delay_seconds: int) -> Goal:
         first, last = self.extent.first, self.extent.last
-        if fork := self.extent.archive.history.ended_by:
-            return Goal(first.number, GtidSet(), f"the source's history forked {fork}")
         if not position.contains(first.before):
             return Goal(first.number, GtidSet(), f"the binlogs before {iso(self.extent.begin)} were pruned")
         gap = next((each for each in last.gaps if not position.contains(each.gtids)), None)

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import phase_of, suspended_nodes
+from steps.clients.kube.workflows import NOT_COMPLETED, phase_of, suspended_nodes
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.policy.auto_repair import AUTO_REPAIR, CURES, RUNBOOKS, RepairPolicy
@@ -36,7 +36,7 @@ def automatic_refusals(kube: Kube, name: str, runbook: str, own_run: str = "") -
         reasons.append(f"the kill switch {AUTO_REPAIR} in ConfigMap {SETTINGS} is off")
     if runbook not in policy.runbooks:
         reasons += [f"the annotation {RUNBOOKS} does not allow {runbook}", *policy.problems]
-    runs = kube.all("workflows", "workflows.argoproj.io/completed!=true")
+    runs = kube.all("workflows", NOT_COMPLETED)
     if other := _other_change(cluster, [run for run in runs if name_of(run) != own_run], own_run):
         reasons.append(f"the run {other} is working on the cluster")
     return list(filter(None, reasons))

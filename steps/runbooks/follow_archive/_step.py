@@ -6,14 +6,17 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 
 from steps.backups.loading.stranded_servers import release_servers
+from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
+from steps.clients.kube.pods import name_of
+from steps.clients.kube.workflows import NOT_COMPLETED, arguments_of, is_over, template_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3._time_limits import short_time_limits
 from steps.cluster import client
 from steps.cluster._standby.fence import Primary, admitting_operator, control_primary
-from steps.cluster._standby.role import FOLLOW, Phase, change_role, role_of
+from steps.cluster._standby.role import FOLLOW, PROMOTE, Phase, change_role, role_of
 from steps.cluster._standby.status import FollowerStatus, replacement_advice, save_status, status_of
 from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
@@ -24,6 +27,7 @@ from steps.core import advice
 from steps.core.declare import TargetOptions, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
+from steps.core.parameters.spelling import normalize
 from steps.core.polling import now, poll
 from steps.core.termination import stop_on_sigterm
 from steps.orchestration._standby.changes import Unappliable
@@ -50,7 +54,8 @@ class FollowOutputs:
 def follow_archive(options: TargetOptions) -> FollowOutputs:
     """Apply the source's binlog archive to a standby, keep its fence, and report its state.
 
-    On a demoted cluster, the step only keeps the fence. It pauses while another run holds the cluster lock.
+    On a demoted cluster, the step only keeps the fence. It pauses while another run holds the cluster lock. A delayed
+    standby also waits for a promotion that has a target.
     """
     kube = client.connect(options.namespace)
     is_stopped = stop_on_sigterm()
@@ -128,6 +133,7 @@ class _Follower:
                 return
             primary.fence()
             if self._role.phase == Phase.STANDBY:
+                self._yield_to_promotion()
                 self._follow(primary)
         self._pause(RETRY_SECONDS)
 
@@ -148,15 +154,26 @@ class _Follower:
                     goal = source.goal(position, self._role.delay_seconds)
                     self._note_progress(source, position)
                     self._note_successor(source)
+                    if not position.contains(goal.gtids):
+                        self._yield_to_promotion()
                     has_arrived = replay.advance(goal)
                     if has_arrived and goal.obstacle:
                         raise StepError(goal.obstacle, advice=replacement_advice(self._cluster))
-                    if has_arrived or (position - start) & goal.gtids:
+                    has_progressed = has_arrived or (position - start) & goal.gtids
+                    if has_progressed and not goal.obstacle:
                         self._status = replace(self._status, failure="", cure="")
                     self._note_local_writes(local)
                     self._status = replace(self._status, risks=self._readiness.risks(primary, source))
                     self._report()
                     time.sleep(POLL_SECONDS)
+
+    def _yield_to_promotion(self) -> None:
+        """Raise Temporary while a promotion has a target. It takes the cluster lock only after its approval."""
+        if not self._role.delay_seconds:
+            return
+        for run in self._kube.all("workflows", NOT_COMPLETED):
+            if _promotes_to_target(run, self._cluster.name):
+                raise Temporary(f"The follower waits for the run {name_of(run)}, so that it does not pass its target.")
 
     def _record_earlier_skips(self, primary: Primary, source: Source) -> None:
         """Tiphys 0.6.0 added skipped transactions only to `base`."""
@@ -211,6 +228,16 @@ class _Follower:
             reason = "Skip the transaction. The standby lacks its changes, unless you repeat them at the source."
             cures.append(self._role.following(self._cluster.name, reason, advice.Risk.DATA_LOSS, skip_gtid=error.gtid))
         return cures
+
+
+def _promotes_to_target(run: Object, cluster: str) -> bool:
+    if template_of(run) != PROMOTE or is_over(run):
+        return False
+    arguments = {name: value.strip() for name, value in arguments_of(run).items()}
+    is_real = normalize("boolean", arguments.get("dry-run", "")) == "false"
+    has_time = arguments.get("until", "").lower() not in ("", "latest")
+    has_target = has_time or bool(arguments.get("before-gtid"))
+    return arguments.get("cluster") == cluster and is_real and has_target
 
 
 def _problems(status: FollowerStatus) -> tuple[object, ...]:

@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.replay.plan import _split_at_target
@@ -14,8 +14,8 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.prepared_xa import announce_prepared
 from steps.cluster._standby.fence import Primary, open_primary
-from steps.cluster._standby.role import Role
-from steps.cluster._standby.status import Successor, status_of
+from steps.cluster._standby.role import Role, role_of
+from steps.cluster._standby.status import Successor, replacement_name, status_of
 from steps.cluster.events.status import ENABLED, _read_events
 from steps.cluster.operator.accounts import sql_command
 from steps.cluster.options import resubmit
@@ -23,6 +23,8 @@ from steps.cluster.repair.errant import with_uuids
 from steps.core.advice import Advice, Risk, manual, offer
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.report.text import format_duration, join_names, sentence, wrapped
+from steps.core.submission import submit
+from steps.core.timestamps import format_time
 from steps.orchestration._standby.preflight import with_claim
 from steps.orchestration._standby.replay import Replay
 from steps.orchestration._standby.source import Goal, Source, open_source
@@ -51,10 +53,22 @@ class ForcedPromotion(Promotion):
         if not self.options.clients_stopped:
             reason = "a bucket cannot fence the source, and silence does not prove that it is down"
             plan.refusals.append(f"{reason}: stop its clients, then set clients-stopped=true")
-            plan.advice = [self._repetition(" ".join(plan.warnings))]
+        if plan.found and (plan.refusals or self.dry_run):
+            plan.advice = self._next_runs(plan, role)
         if successor := plan.found and plan.found.successor:
-            return self._with_successor(plan, successor)
+            plan = self._with_successor(plan, successor)
+        if self.dry_run and not plan.refusals:
+            offer(*plan.advice)
         return plan
+
+    def _next_runs(self, plan: Plan[Found], role: Role) -> list[Advice]:
+        if role.delay_seconds and not self._target:
+            return [self._repetition("This applies everything, including any mistake.", until="latest")]
+        runs = [self._repetition(" ".join(plan.warnings))]
+        if role.delay_seconds and self._target and not self._target.is_latest:
+            delay = f"{role.delay_seconds // 60 + 60}m"
+            runs.append(role.following(self.cluster, "If you need time to decide, raise the delay.", delay=delay))
+        return runs
 
     def _with_successor(self, plan: Plan[Found], successor: Successor) -> Plan[Found]:
         danger = f"{successor.describe()}, so this would be a second primary without that cluster's latest writes"
@@ -88,16 +102,18 @@ class ForcedPromotion(Promotion):
                     iso(source.piece(goal.number).newest) if goal.gtids - position else self._last_commit(primary, role)
                 )
         except _BadTarget as error:
-            return Plan(refusals=[str(error)])
+            return Plan(refusals=[str(error)], advice=error.advice)
         except StepError as error:
             if self.interrupted and self.interrupted.previous_state.get("replays"):
                 raise  # The approval does not cover the larger loss.
             return self._plan_without_replay(primary, role, str(error).rstrip("."))
         warnings = [
             _loss(f"at or after {iso(following)}" if following else f"after {end}"),
-            _sign_of_life(source.extent.complete_until.timestamp()),
+            _archive_end(source.extent.complete_until.timestamp()),
             *([sentence(f"the replay ends early, because {goal.obstacle}")] if goal.obstacle else []),
         ]
+        if following and role.delay_seconds and (self.dry_run or not self.options.clients_stopped):
+            warnings.append(_deadline(following + timedelta(seconds=role.delay_seconds)))
         action = f"apply the archive of {role.source} up to the target or its end, and lose all later writes"
         return Plan(
             found=Found(role, successor=successor), actions=[action], warnings=warnings, state={"replays": True}
@@ -110,7 +126,7 @@ class ForcedPromotion(Promotion):
             )
         warnings = [
             _loss(f"after {self._last_commit(primary, role)}"),
-            _sign_of_life(status_of(self.resource).archived_until),
+            _archive_end(status_of(self.resource).archived_until),
             f"The source's archive is not read: {why}.",
         ]
         action = f"lose all writes of {role.source} that the standby has not applied yet"
@@ -135,10 +151,28 @@ class ForcedPromotion(Promotion):
         number = min(extent.find(target.is_reached_by), extent.last.number)
         reached, following = _split_at_target(extent, source.piece(number), target, source.keyring)
         if (position & extent.last.known) - reached:
-            raise _BadTarget("the standby has already passed the target: run restore with that target and create=true")
+            raise _BadTarget("the standby has already passed the target", advice=[self._restoring()])
         if not (furthest.gtids | position).contains(reached):
-            raise _BadTarget(f"the target cannot be reached, because {furthest.obstacle}: choose an earlier one")
-        return Goal(number, reached), following.time if following else None
+            raise _BadTarget(f"the target cannot be reached, because {furthest.obstacle}", advice=[self._restoring()])
+        if following:
+            return Goal(number, reached), following.time
+        return Goal(number, reached, furthest.obstacle), None
+
+    def _restoring(self) -> Advice:
+        role = role_of(self.resource)
+        return submit(
+            "restore",
+            "A new cluster can be restored to this target from the source's backups.",
+            cluster=replacement_name(self.resource),
+            create=True,
+            like=self.cluster,
+            backup="latest",
+            from_cluster=role.source.partition("/")[2],
+            until=self.options.until,
+            before_gtid=self.options.before_gtid,
+            keep_events_disabled=True,
+            **role.location,
+        )
 
     def _last_commit(self, primary: Primary, role: Role) -> str:
         """Return the original time of the last replayed commit, without using any bucket."""
@@ -198,8 +232,19 @@ def _loss(period: str) -> str:
     return f"Everything that the source committed {period} is lost."
 
 
-def _sign_of_life(seen_at: float) -> str:
-    if not seen_at:
-        return "The source's last sign of life is unknown."
-    age = format_duration(max(0.0, time.time() - seen_at))
-    return f"The source's last sign of life was at {iso(datetime.fromtimestamp(seen_at, UTC))}, {age} ago."
+def _deadline(passed_at: datetime) -> str:
+    remaining = format_duration(max(0.0, passed_at.timestamp() - time.time()))
+    return (
+        f"The follower passes the target at {format_time(passed_at)}, in {remaining}. Submit the real run before that "
+        "deadline. The follower then waits, also for the approval."
+    )
+
+
+def _archive_end(ended_at: float) -> str:
+    if not ended_at:
+        return "The end of the source's archive is unknown."
+    age = format_duration(max(0.0, time.time() - ended_at))
+    return (
+        f"The archive that this standby reads ends at {iso(datetime.fromtimestamp(ended_at, UTC))}, {age} ago. If "
+        "only its archiver or a mirror has stopped, the source is still running."
+    )

@@ -95,7 +95,7 @@ class PlannedPromotion(Promotion):
             demotion = self._follow_until_demoted(source, replay, role)
             final = GtidSet.parse(demotion.gtids)
             goal = source.goal(replay.position())
-            if not goal.gtids.contains(final):
+            if source.extent.archive.history.ended_by or not goal.gtids.contains(final):
                 raise StepError(sentence(goal.obstacle))
             self.reach(replay, goal)
             last_commit = iso(source.extent.last.newest)

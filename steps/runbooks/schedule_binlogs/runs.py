@@ -12,7 +12,7 @@ from steps.backups.status.binlogs import BinlogStatus
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import OVER, instance_labels
+from steps.clients.kube.workflows import NOT_COMPLETED, OVER, instance_labels
 from steps.cluster._standby.role import CREATE, role_of
 from steps.cluster.client import Kube
 from steps.cluster.policy._mirror import MIRROR
@@ -44,7 +44,7 @@ GUARD_LIFETIME = timedelta(hours=1)
 
 def live_runs(kube: Kube, selector: str = "") -> list[Object]:
     """Return the namespace's runs that have not finished."""
-    labels = ",".join(filter(None, ["workflows.argoproj.io/completed!=true", selector]))
+    labels = ",".join(filter(None, [NOT_COMPLETED, selector]))
     return [run for run in kube.all("workflows", labels) if _is_live(run)]
 
 
