@@ -61,6 +61,15 @@ def resume_opened_events(kube: Kube, cluster: str) -> None:
         retry_temporary(attempt, FAILOVER_SECONDS)
 
 
+def disable_unrecorded_events(kube: Kube, cluster: str) -> None:
+    """After a planned switch, set the events that were off at the source to DISABLED, so that their status is known."""
+    role = role_of(kube.cluster(cluster))
+    with open_primary(kube, cluster) as primary:
+        unknown = read_group_events(primary.topology, primary.credentials).unknown
+        of_source = [each for each in unknown if each.altered <= role.fenced_at]
+        alter_events(primary, [each for each in of_source if [each.schema, each.name] not in role.events], "DISABLE")
+
+
 def _enable_recorded(primary: Primary, role: Role, events: Collection[Event]) -> None:
     recorded = [each for each in events if [each.schema, each.name] in role.events]
     if stopped := [each for each in recorded if each.status != ENABLED]:

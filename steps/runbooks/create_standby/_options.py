@@ -5,6 +5,7 @@ from dataclasses import dataclass
 import click
 
 from steps.backups._mirror.location import LocationOptions
+from steps.backups.like import like as like_option
 from steps.backups.recovery.target import GTIDS
 from steps.core.declare import TargetOptions, option_field
 from steps.core.parameters import CLUSTER_NAME, OBJECT_NAME, Text
@@ -36,3 +37,4 @@ class StandbyOptions(LocationOptions, TargetOptions):
         default=600,
         help="Seconds to wait for the servers, and for the Routers and the follower.",
     )
+    like: str | None = option_field(like_option)

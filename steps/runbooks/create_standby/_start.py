@@ -19,15 +19,16 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster._standby.fence import open_primary
 from steps.cluster._standby.role import CREATE, DEMOTE, Phase, Role, role_of
 from steps.cluster.client import Kube
+from steps.cluster.operator.old_volumes import MOST_SERVERS, leftover_claims
 from steps.cluster.repair.errant import with_uuids
 from steps.cluster.resource import Cluster
 from steps.cluster.restores.recovery import read_recovery
 from steps.cluster.restores.state import read_restores
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL, CREATED_BY_ANNOTATION
-from steps.core.advice import Risk
+from steps.core.advice import Risk, manual
 from steps.core.errors import BadParameters, Refused
 from steps.core.parameters.spelling import duration_seconds
-from steps.core.report.text import join_names
+from steps.core.report.text import join_names, sentence
 from steps.core.submission import submit
 from steps.orchestration._standby.local_writes import LocalWrites
 from steps.orchestration._standby.records import Kind, Record, new_standby_id, read_records
@@ -40,14 +41,16 @@ MAX_DELAY_DAYS = 30
 
 @dataclass(frozen=True)
 class Start:
-    """The role that the cluster will have, and the backup that must be restored first, if any."""
+    """The role that the cluster will have, and the backup that must be restored first or has been `restored`."""
 
     role: Role
     backup: str = ""
+    restored: str = ""
 
 
 def find_start(kube: Kube, options: StandbyOptions) -> Start:
     """Raise Refused unless the cluster is new, a standby of the same source, or that source's predecessor."""
+    options = _with_stored_location(kube, options)
     location = options.location(options.namespace)
     if options.cluster == options.from_cluster and not location.parameters:
         raise BadParameters(
@@ -60,6 +63,22 @@ def find_start(kube: Kube, options: StandbyOptions) -> Start:
         start = _Search(kube, options, bucket).find()
     role = replace(start.role, location=location.parameters)
     return replace(start, role=replace(role, delay_seconds=delay) if options.delay else role)
+
+
+def _with_stored_location(kube: Kube, options: StandbyOptions) -> StandbyOptions:
+    """Without from-bucket and from-namespace, a standby keeps its location unless the usual one has its history."""
+    cluster = kube.find_cluster(options.cluster)
+    given = options.location(options.namespace)
+    if cluster is None or given.parameters:
+        return options
+    role = role_of(cluster)
+    if role.phase != Phase.STANDBY or not role.location:
+        return options
+    with closing(given.open(4)) as own:
+        if role.history in {each.history.name for each in archives_of(own, given.namespace, options.from_cluster)}:
+            return options
+    stored = role.location
+    return replace(options, from_bucket=stored.get("from-bucket"), from_namespace=stored.get("from-namespace"))
 
 
 class _Search:
@@ -81,12 +100,22 @@ class _Search:
         if self._options.skip_gtid:
             raise BadParameters("skip-gtid applies only to an existing standby. Omit it.")
         if cluster is None:
+            self._refuse_old_volumes()
             return self._from_backup(self._options.backup)
         if not self._is_unfinished(cluster):
             return Start(self._way_back(cluster))
         if request := stored_request.decode(cluster.annotations.get(stored_request.ANNOTATION, "")):
             return self._from_backup(request[stored_request.CHOSEN])
-        return Start(self._from_backup(self._restored_backup()).role)
+        restored = self._restored_backup()
+        return Start(self._from_backup(restored).role, restored=restored)
+
+    def _refuse_old_volumes(self) -> None:
+        name = self._options.cluster
+        if claims := leftover_claims(self._kube, name, MOST_SERVERS):
+            seen = f"{name} would start with the data of a deleted cluster (PVC {', '.join(claims)})"
+            action = "Choose another name. Or, if you do not need that data, run this and repeat the run:"
+            command = f"kubectl delete pvc {' '.join(claims)} -n {self._kube.namespace}"
+            raise Refused.because([seen], advice=[manual(f"{action}\n{command}", sentence(seen), Risk.DATA_LOSS)])
 
     def _changed(self, role: Role) -> Role:
         if role.history not in {each.history.name for each in self._archives}:

@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.source import S3Source
-from steps.backups.like import like as like_option
 from steps.backups.like import read_source, sized_like
 from steps.clients.kube.pods import is_ready
 from steps.clients.kube.retry import retry_temporary
@@ -17,14 +16,16 @@ from steps.cluster._standby.fence import control_primary, open_primary
 from steps.cluster._standby.role import CREATE, FOLLOW, Role, change_role, role_of
 from steps.cluster._standby.status import FollowerStatus, judge_role, status_of
 from steps.cluster.client import Kube
-from steps.cluster.health.finding import CRITICAL, OK, advice_of, health
+from steps.cluster.health.finding import CRITICAL, OK, Finding, advice_of, health
 from steps.cluster.options import dry_run as dry_run_option
+from steps.cluster.policy.declared import with_declared
 from steps.cluster.policy.protection import asks_for_approval
 from steps.cluster.resource import Cluster
 from steps.cluster.spec import options as spec_options
 from steps.cluster.spec.build import describe_size
 from steps.cluster.spec.creation import preview_cluster
-from steps.cluster.spec.innodbcluster import SETTINGS
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, SETTINGS
+from steps.cluster.spec.source import SourceSpec
 from steps.core.advice import offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import FoundCritical, Refused, Temporary, TimedOut
@@ -38,10 +39,11 @@ from steps.orchestration.frame.change import AWAITS_APPROVAL
 from steps.runbooks.create_standby._options import StandbyOptions
 from steps.runbooks.create_standby._start import find_start
 
+BACKLOG_SECONDS = 30
+
 
 @dataclass(frozen=True, kw_only=True)
 class PlanOptions(StandbyOptions):
-    like: str | None = option_field(like_option)
     dry_run: bool = option_field(dry_run_option)
     servers: int = option_field(spec_options.servers)
     mycnf: str | None = option_field(type=SETTINGS, default=None, help="Server settings of a new cluster.")
@@ -94,11 +96,16 @@ def plan_standby(options: PlanOptions) -> PlanOutputs:
 
 def _new_cluster(kube: Kube, options: PlanOptions, backup: str) -> Cluster:
     request = spec_options.request_of(options)
+    if source := _source_spec(kube, options, backup):
+        request = replace(sized_like(source, request), routers=options.routers)
+    return preview_cluster(kube, options.cluster, request, source)
+
+
+def _source_spec(kube: Kube, options: StandbyOptions, backup: str) -> SourceSpec | None:
     if not options.like:
-        return preview_cluster(kube, options.cluster, request, None)
+        return None
     with closing(options.location(options.namespace).open(4)) as bucket:
-        source = read_source(kube, options.like, S3Source(bucket, backup_prefix(backup)), backup)
-    return preview_cluster(kube, options.cluster, replace(sized_like(source, request), routers=options.routers), source)
+        return read_source(kube, options.like, S3Source(bucket, backup_prefix(backup)), backup)
 
 
 @step(CREATE)
@@ -108,7 +115,8 @@ def create_standby(options: StandbyOptions) -> StandbyOutputs:
     earlier = status_of(kube.cluster(options.cluster))
     role = retry_temporary(lambda: _store_role(kube, options), FAILOVER_SECONDS)
     run_schedule_now(kube, options.cluster)
-    findings = judge_role(_wait_for_follower(kube, options, earlier), time.time())
+    _wait_for_follower(kube, options, earlier)
+    findings = _settled_findings(kube, options.cluster)
     unbound = retry_temporary(lambda: _unbound_accounts(kube, options.cluster), FAILOVER_SECONDS)
     sentences = [f"{options.cluster} is read-only, except for {unbound}.", *(sentence(each.seen) for each in findings)]
     outputs = StandbyOutputs(role.shown_id, unbound, " ".join(sentences))
@@ -126,6 +134,8 @@ def _store_role(kube: Kube, options: StandbyOptions) -> Role:
     new = replace(start.role, uid=old.uid)
     if old.must_be_fenced:
         return change_role(kube, options.cluster, old, new)
+    if source := _source_spec(kube, options, start.restored):
+        _copy_backup_settings(kube, options.cluster, source)
     with control_primary(kube, options.cluster) as primary:
         if not primary.topology.is_whole:
             raise Temporary(f"A member that is not ONLINE would miss the fence: {primary.topology.summary()}")
@@ -138,7 +148,25 @@ def _store_role(kube: Kube, options: StandbyOptions) -> Role:
     )
 
 
-def _wait_for_follower(kube: Kube, options: StandbyOptions, earlier: FollowerStatus) -> Cluster:
+def _copy_backup_settings(kube: Kube, name: str, source: SourceSpec) -> None:
+    """Schedule backups as the source does, with its retention, unless the run or a declaration has decided that."""
+    cluster = with_declared(kube, kube.cluster(name))
+    if BACKUPS_LABEL in cluster.labels or (source.labels or {}).get(BACKUPS_LABEL) != "on":
+        return
+    annotations = {key: value for key, value in source.annotations.items() if key not in cluster.annotations}
+    kube.patch_cluster(name, {"metadata": {"labels": {BACKUPS_LABEL: "on"}, "annotations": annotations}})
+
+
+def _settled_findings(kube: Kube, cluster: str) -> list[Finding]:
+    """The follower's first report is from before it has applied anything, so wait for another if that has a backlog."""
+    for _ in poll(BACKLOG_SECONDS, interval=0.5):
+        findings = judge_role(kube.cluster(cluster), time.time())
+        if not any(each.waits for each in findings):
+            break
+    return findings
+
+
+def _wait_for_follower(kube: Kube, options: StandbyOptions, earlier: FollowerStatus) -> None:
     for _ in poll(options.timeout_seconds, interval=0.5):
         cluster = kube.cluster(options.cluster)
         status = status_of(cluster)
@@ -147,7 +175,7 @@ def _wait_for_follower(kube: Kube, options: StandbyOptions, earlier: FollowerSta
         elif sum(map(is_ready, kube.routers(options.cluster))) < cluster.router_count:
             missing = "its Routers are not ready"
         else:
-            return cluster
+            return
     raise TimedOut(f"{options.cluster} is a standby, but after {options.timeout_seconds} s: {missing}.")
 
 

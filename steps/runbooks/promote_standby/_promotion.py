@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from functools import cached_property, partial
 
 from steps.backups.loading.stranded_servers import release_servers, wait_for_servers
+from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
@@ -18,7 +19,7 @@ from steps.cluster._standby.role import Phase, Role, change_role, role_of
 from steps.cluster._standby.status import Successor, new_standby_advice, status_of
 from steps.cluster.client import CLUSTERS
 from steps.cluster.policy.declared import with_declared
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.core.advice import manual, offer
 from steps.core.errors import StepError, Temporary, TimedOut
 from steps.core.log import log, progress
@@ -27,7 +28,13 @@ from steps.core.report.text import counted, sentence
 from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
 from steps.orchestration._standby.local_writes import LocalWrites
-from steps.orchestration._standby.opening import FAILOVER_SECONDS, open_cluster, prove_open, resume_opened_events
+from steps.orchestration._standby.opening import (
+    FAILOVER_SECONDS,
+    disable_unrecorded_events,
+    open_cluster,
+    prove_open,
+    resume_opened_events,
+)
 from steps.orchestration._standby.own_archive import run_schedule_now, running_archive, wait_until_archived
 from steps.orchestration._standby.records import Kind, Record, original, require_writable
 from steps.orchestration._standby.replay import Replay
@@ -178,6 +185,9 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
     def conclude(self, found: Found) -> None:
         way_back = "If the old primary still exists, let it follow this cluster with create-standby at its site."
         offer(manual(f"Move the clients to {self.cluster}. {way_back}", "Tiphys does not change DNS or applications."))
+        if with_declared(self.kube, self.resource).labels.get(BACKUPS_LABEL) != "on":
+            label = f"label innodbcluster {self.cluster} -n {self.kube.namespace} {BACKUPS_LABEL}=on --overwrite"
+            offer(manual(f"Schedule them:\n{kubectl(label)}", f"{self.cluster} has no scheduled backups."))
         opened_at = datetime.fromtimestamp(role_of(self.kube.cluster(self.cluster)).opened_at, UTC)
         try:
             template = self.kube.get("workflowtemplates", BACKUP)
@@ -189,6 +199,7 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
         # A primary that has crashed during the replay keeps its channel, and no follower is left to remove that.
         wait_for_servers(self.kube, self.cluster, self.credentials, FAILOVER_SECONDS)
         resume_opened_events(self.kube, self.cluster)
+        retry_temporary(partial(disable_unrecorded_events, self.kube, self.cluster), FAILOVER_SECONDS)
 
     def outputs(self, summary: str, found: Found | None) -> PromoteOutputs:
         role = role_of(self.kube.cluster(self.cluster))
