@@ -17,8 +17,14 @@ from steps.core.report.text import WIDTH, wrapped
 NEXT = "next"
 """Name of the output."""
 HELP = "What to do next, as a JSON list, best first."
-CLAIMS = ("fenced", "sync-paused", "clients-stopped", "not-promoted")
-"""Parameters that state something that only a person can know."""
+CLAIMED = {
+    "fenced": "the members in `fenced` are stopped, or isolated from the clients and from all other members",
+    "sync-paused": "the GitOps sync is paused until Git has the change",
+    "clients-stopped": "no client can write to the source, now or when it returns",
+    "not-promoted": "the standby is not promoted, and that no promote-standby is running",
+}
+"""The parameters that state something that only a person can know, each with what that person must check."""
+CLAIMS = tuple(CLAIMED)
 MAX_BYTES = 16_000
 """Size limit of the output. Argo stores each output three times in the Workflow object."""
 

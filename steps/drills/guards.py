@@ -53,6 +53,7 @@ class DrillFacts:
     comparison: MemberComparison = field(default_factory=MemberComparison)
     declared_refusal: str = ""
     cluster_set: ClusterSet = field(default_factory=ClusterSet)
+    namespace: str = ""
 
     @property
     def production(self) -> bool:
@@ -83,7 +84,7 @@ def refusals(facts: DrillFacts, fault: Fault) -> list[str]:  # noqa: C901
     if is_switched_off(facts.drills):
         reasons.append(f"{kill_switch_message(facts.drills)}: set it to 'on'")
     if facts.lock is not None and facts.lock.workflow != facts.workflow:
-        reasons.append(locked_message(cluster, facts.lock))
+        reasons.append(locked_message(cluster, facts.lock, facts.namespace))
     if not topology.is_whole:
         unreachable = "; ".join(f"{pod}: {error}" for pod, error in topology.unreachable.items())
         reasons.append(
@@ -171,6 +172,7 @@ def read_facts(
         comparison=compare_members(snapshot.topology, credentials),
         declared_refusal=declarations.drill_refusal(cluster),
         cluster_set=snapshot.cluster_set,
+        namespace=kube.namespace,
     )
     return facts, FaultContext(kube, cluster, credentials, workflow)
 

@@ -60,7 +60,7 @@ def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     resource = kube.cluster(cluster)
     holder = read(resource)
     if holder is not None and holder.workflow != lock.workflow and holder != lock.suspended:
-        raise Refused(locked_message(cluster, holder))
+        raise Refused(locked_message(cluster, holder, kube.namespace))
     journal.add(kube, cluster, lock)
     annotations: dict[str, str | None] = {ANNOTATION: _annotation(lock)}
     if SEEN_PRIMARY in resource.annotations:
@@ -117,11 +117,11 @@ def try_to_release(kube: Kube, cluster: str, workflow: str) -> None:
         log("lock-not-released", cluster=cluster, why=str(error))
 
 
-def locked_message(cluster: str, other: ClusterLock) -> str:
+def locked_message(cluster: str, other: ClusterLock, namespace: str = "") -> str:
     """Return the refusal message for a cluster that is locked by another run or is in multi-primary mode."""
     if other.operation == multi_primary.NAME:
         return multi_primary.locked_message(cluster, other.workflow, other.since, other.expires)
-    return held_message(cluster, other)
+    return held_message(cluster, other, namespace)
 
 
 def now(plus_seconds: float = 0) -> str:

@@ -106,7 +106,7 @@ def lock_refusals(cluster: Cluster, workflow: str) -> list[str]:
     lock = cluster_lock.read(cluster)
     if lock is None or lock.workflow == workflow:
         return []
-    return [cluster_lock.locked_message(cluster.name, lock)]
+    return [cluster_lock.locked_message(cluster.name, lock, cluster.namespace)]
 
 
 def expiry_time(seconds: float) -> str:

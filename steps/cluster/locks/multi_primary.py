@@ -98,7 +98,7 @@ def write(kube: Kube, cluster: str, mode: MultiPrimaryMode) -> None:
         resource = kube.cluster(cluster)
         lock = read_annotation(resource)
         if lock is not None:
-            raise Refused(held_message(cluster, lock))
+            raise Refused(held_message(cluster, lock, kube.namespace))
         # The patch is conditional on the resourceVersion, so it fails if another run has just locked the cluster.
         _patch(kube, resource, json.dumps(asdict(mode), sort_keys=True))
 

@@ -8,6 +8,7 @@ from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from steps.cluster.resource import Cluster
+from steps.core.advice import Advice
 
 ANNOTATION = "tiphys.dev/drill"
 """The InnoDBCluster annotation in which the lock is stored."""
@@ -15,6 +16,7 @@ SEEN_PRIMARY = "tiphys.dev/seen-primary"
 """Annotation with the primary seen by the last hourly health check. Locking the cluster removes the annotation."""
 WAITING_FOR, SUSPENDED = "waiting_for", "suspended"
 """Keys in a lock's state. See :mod:`steps.cluster.locks.waiting_rollback`."""
+REAP_NOW = Advice(reason="This rolls back the runs that have ended, and releases their locks.", runbook="reap-once")
 _STORED_KEYS = {"operation": "fault", "previous_state": "before"}
 
 
@@ -84,7 +86,7 @@ def rebuild_advice(cluster: str, pods: Sequence[str]) -> str:
     return f"Not ONLINE: {', '.join(pods)}. A check of {cluster} shows whether they need space, memory or a rebuild."
 
 
-def held_message(cluster: str, lock: ClusterLock) -> str:
+def held_message(cluster: str, lock: ClusterLock, namespace: str = "") -> str:
     """Return the refusal message for a cluster whose lock another run holds."""
     if lock.waiting_for:
         return (
@@ -93,7 +95,7 @@ def held_message(cluster: str, lock: ClusterLock) -> str:
         )
     holder = f"workflow {lock.workflow!r} since {lock.since}" if lock.workflow else "an unknown workflow"
     return (
-        f"Cluster {cluster} is locked by {holder} (annotation {ANNOTATION}). Wait for that workflow to end. If it no "
-        "longer exists, the CronWorkflow reap rolls its changes back and releases the lock within minutes. To do that "
-        f"now, run: step drill-undo --namespace NAMESPACE --cluster {cluster} --workflow {lock.workflow or 'NAME'}"
+        f"Cluster {cluster} is locked by {holder} (annotation {ANNOTATION}). Wait for that workflow to end. If it has "
+        "ended or no longer exists, the CronWorkflow reap rolls its changes back and releases the lock within minutes. "
+        f"To do that now, run `{REAP_NOW.command(namespace)}`"
     )

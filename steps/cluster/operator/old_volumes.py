@@ -120,7 +120,7 @@ def refusal(
     return Refused(
         f"The volumes of the earlier cluster contain different data: {'; '.join(differences)}. {why}The operator "
         f"would clone {source} over {', '.join(overwritten)}, so it was not given access. Save the data that would "
-        f"be lost: kubectl exec {option} {overwritten[0]} -c mysql -- mysqldump --user={USER} --databases NAME. Then "
+        f"be lost: kubectl exec {option} {overwritten[0]} -c mysql -- mysqldump --user={USER} --all-databases. Then "
         f"delete the volume: {'; '.join(delete_commands)}. Then run this step again."
     )
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from steps.cluster.locks.record import REAP_NOW
 from steps.core.report.text import counted, counted_or_no
 from steps.core.report.verdict import Outcome, seconds
 from steps.drills.measurement import Measurement
@@ -81,9 +82,8 @@ def judge(  # noqa: C901
     reasons = []
     if measurement.still_acting:
         reasons.append(
-            f"THE FAULT MAY STILL BE ACTIVE: {measurement.still_acting}. To undo it now, run: step drill-undo "
-            f"--namespace {measurement.namespace} --cluster {measurement.cluster} --workflow {measurement.run} (reap "
-            "also does this within minutes)."
+            f"THE FAULT MAY STILL BE ACTIVE: {measurement.still_acting}. The exit handler and reap try again to "
+            f"undo it. To try at once after this run has ended, run `{REAP_NOW.command(measurement.namespace)}`."
         )
     if measurement.end == "aborted":
         reasons.append(f"The drill was stopped early: {measurement.end_reason}.")

@@ -5,7 +5,7 @@ from typing import Any
 
 import click
 
-from steps.core.advice import Advice, Risk, manual
+from steps.core.advice import CLAIMED, Advice, Risk, manual
 from steps.core.declare import option, parameter
 from steps.orchestration.frame.change import Decision
 
@@ -25,8 +25,7 @@ class PreflightOutputs:
         return cls(decision.go, decision.needs_approval, decision.text)
 
 
-def with_claim(run: Advice, namespace: str, claim: str, condition: str) -> Advice:
+def with_claim(run: Advice, namespace: str, claim: str, condition: str = "") -> Advice:
     """Return the advice to make a run with a parameter that states what only a person can know."""
-    return manual(
-        f"Make sure that {condition}, then run:\n{run.command(namespace)} -p {claim}=true", run.reason, Risk.DATA_LOSS
-    )
+    command = f"{run.command(namespace)} -p {claim}=true"
+    return manual(f"Make sure that {condition or CLAIMED[claim]}, then run:\n{command}", run.reason, Risk.DATA_LOSS)

@@ -8,7 +8,7 @@ from typing import Any
 
 from steps.cluster import client
 from steps.cluster.policy.protection import ASKS
-from steps.core.advice import CLAIMS, Advice, Risk, check_cluster, manual
+from steps.core.advice import CLAIMED, CLAIMS, Advice, Risk, check_cluster, manual
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import as_text
@@ -56,7 +56,8 @@ def _real_run(kube: client.Kube, runbook: str, declaration: Declaration | None, 
         risk = Risk.DOWNTIME
     advice = Advice(reason=reason, risk=risk, runbook=runbook, parameters=parameters)
     if claims := [name for name in CLAIMS if parameters.get(name, "") not in ("", "false")]:
-        return manual(f"Make sure that {claims[0]} is true, then run:\n{advice.command(kube.namespace)}", reason, risk)
+        action = f"Make sure that {CLAIMED[claims[0]]}, then run:\n{advice.command(kube.namespace)}"
+        return manual(action, reason, risk)
     return advice
 
 

@@ -36,8 +36,7 @@ class Reopening(Change[DemoteOptions, DemoteOutputs, Role]):
                 reopen=True,
                 dry_run=False,
             )
-            condition = "the standby is not promoted, and that no promote-standby is running"
-            advice = with_claim(run, self.kube.namespace, "not-promoted", condition)
+            advice = with_claim(run, self.kube.namespace, "not-promoted")
             return Plan(refusals=[f"{reason}: check its site, then set not-promoted=true"], advice=[advice])
         actions = [f"revoke the record for the standby {role.standby_id}", "lift the fence, and enable the events"]
         return Plan(found=role, actions=actions)

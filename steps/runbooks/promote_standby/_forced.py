@@ -88,7 +88,7 @@ class ForcedPromotion(Promotion):
 
     def _repetition(self, reason: str, **changes: object) -> Advice:
         run = resubmit(RUNBOOK.name, replace(self.options, clients_stopped=False), reason, Risk.DATA_LOSS, **changes)
-        return with_claim(run, self.kube.namespace, "clients-stopped", "no client can write to the source")
+        return with_claim(run, self.kube.namespace, "clients-stopped")
 
     def _plan_loss(self, primary: Primary, role: Role) -> Plan[Found]:
         if NO_REPLAY in self.options.accepted:

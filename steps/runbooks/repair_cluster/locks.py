@@ -37,9 +37,9 @@ def lock_refusals(kube: Kube, cluster: str, workflow: str, *, is_running: bool) 
     if lock is None or lock.workflow == workflow or not (is_running or lock.operation == RUNBOOK.name):
         return []
     phases = {name_of(run): phase_of(run) for run in kube.all("workflows")}
-    return (
-        [] if cluster_lock.is_stale(lock, phases, datetime.now(UTC)) else [cluster_lock.locked_message(cluster, lock)]
-    )
+    if cluster_lock.is_stale(lock, phases, datetime.now(UTC)):
+        return []
+    return [cluster_lock.locked_message(cluster, lock, kube.namespace)]
 
 
 def takeover_state(kube: Kube, cluster: str, workflow: str) -> dict[str, object]:

@@ -119,7 +119,7 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
         lock = cluster_lock.read(self.resource)
         if lock is None or interrupted_run(self.resource, self.workflow, NAME):
             return []
-        return [cluster_lock.locked_message(self.cluster, lock)]
+        return [cluster_lock.locked_message(self.cluster, lock, self.kube.namespace)]
 
     def _switch_rules(self) -> SwitchRules:
         return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)

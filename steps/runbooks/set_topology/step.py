@@ -118,7 +118,7 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
 
     def lock_refusals(self, found: _Found | None = None) -> list[str]:
         lock = cluster_lock.read_annotation(self.resource)
-        return [cluster_lock.locked_message(self.cluster, lock)] if lock else []
+        return [cluster_lock.locked_message(self.cluster, lock, self.kube.namespace)] if lock else []
 
     def _switch_rules(self) -> SwitchRules:
         return SwitchRules.parse(self.options.transaction_seconds, self.options.accept, [*ACCEPTABLE, DIVERGENCE])

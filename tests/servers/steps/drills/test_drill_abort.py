@@ -253,7 +253,7 @@ def test_fault_that_cannot_be_stopped_makes_the_drill_invalid(fake_kube: FakeKub
     assert found.end == "aborted" and "the API server is gone" in found.still_acting and not found.fault_ended
     verdict = evaluate(found, None).verdict
     assert verdict.outcome == "INVALID" and "may still be affecting the cluster" in verdict.sentence
-    assert verdict.reasons[0].startswith("THE FAULT MAY STILL BE ACTIVE:") and "drill-undo" in verdict.reasons[0]
+    assert verdict.reasons[0].startswith("THE FAULT MAY STILL BE ACTIVE:") and "reap-once" in verdict.reasons[0]
     fake_kube.gone = False
     process = found.target.process
     assert process is not None
