@@ -21,6 +21,7 @@ from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import now
 from steps.core.report.text import join_names
 from steps.orchestration._standby.exemptions import Exemptions
+from steps.orchestration._standby.records import FOLDER as SWITCHES
 from steps.orchestration._standby.source import Source
 
 INTERVAL_SECONDS = 300
@@ -38,7 +39,7 @@ class Readiness:
 
     def risks(self, primary: Primary, source: Source) -> list[Risk]:
         if now() - self._checked_at >= INTERVAL_SECONDS:
-            self._risks = [*_exemptions(primary), *_secrets(primary)]
+            self._risks = [*_exemptions(primary), *_secrets(primary), *_records(source)]
             try:
                 self._risks += _differences(primary, _newest_manifest(source))
             except StepError as error:
@@ -54,6 +55,14 @@ def _newest_manifest(source: Source) -> Manifest:
         if belongs_to(backup, source.extent.archive.history):
             return Manifest.parse(source.bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
     raise StepError("it has no backup")
+
+
+def _records(source: Source) -> Iterator[Risk]:
+    try:
+        source.other_successor("")
+    except StepError as error:
+        seen = f"it is unknown whether the source still takes the writes: {str(error).rstrip('.')}"
+        yield seen, f"make the folder {SWITCHES} of the source's bucket readable"
 
 
 def _exemptions(primary: Primary) -> Iterator[Risk]:

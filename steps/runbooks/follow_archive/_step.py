@@ -202,7 +202,8 @@ class _Follower:
     def _note_successor(self, source: Source) -> None:
         """The archiver of a demoted source keeps reporting progress, although the writes have moved."""
         if now() >= self._records_due:
-            self._status = replace(self._status, successor=source.other_successor(self._role.standby_id))
+            with suppress(StepError):  # The replay continues, and `Readiness` reports unreadable records.
+                self._status = replace(self._status, successor=source.other_successor(self._role.standby_id))
             self._records_due = now() + REFRESH_SECONDS
         if (successor := self._status.successor) and not successor.is_followed:
             self._status = replace(self._status, until=min(self._status.until, successor.since))

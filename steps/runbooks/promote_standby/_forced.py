@@ -97,7 +97,6 @@ class ForcedPromotion(Promotion):
         try:
             with open_source(self.kube.namespace, role) as source:
                 goal, following = self._goal(source, position)
-                successor = source.other_successor(role.standby_id)
                 end = (
                     iso(source.piece(goal.number).newest) if goal.gtids - position else self._last_commit(primary, role)
                 )
@@ -115,9 +114,8 @@ class ForcedPromotion(Promotion):
         if following and role.delay_seconds and (self.dry_run or not self.options.clients_stopped):
             warnings.append(_deadline(following + timedelta(seconds=role.delay_seconds)))
         action = f"apply the archive of {role.source} up to the target or its end, and lose all later writes"
-        return Plan(
-            found=Found(role, successor=successor), actions=[action], warnings=warnings, state={"replays": True}
-        )
+        found = Found(role, successor=self._read_successor(role))
+        return Plan(found=found, actions=[action], warnings=warnings, state={"replays": True})
 
     def _plan_without_replay(self, primary: Primary, role: Role, why: str) -> Plan[Found]:
         if self._target and not self._target.is_latest:
@@ -130,13 +128,15 @@ class ForcedPromotion(Promotion):
             f"The source's archive is not read: {why}.",
         ]
         action = f"lose all writes of {role.source} that the standby has not applied yet"
-        found = Found(role, replays=False, successor=self._last_known_successor(role))
+        has_bucket_failed = NO_REPLAY not in self.options.accepted
+        successor = status_of(self.resource).successor if has_bucket_failed else self._read_successor(role)
+        found = Found(role, replays=False, successor=successor)
         return Plan(found=found, actions=[action], warnings=warnings)
 
-    def _last_known_successor(self, role: Role) -> Successor | None:
-        if NO_REPLAY in self.options.accepted:  # Otherwise, the source's bucket has just failed.
-            with suppress(StepError), open_source(self.kube.namespace, role) as source:
-                return source.other_successor(role.standby_id)
+    def _read_successor(self, role: Role) -> Successor | None:
+        """If the source's records cannot be read, the follower's last report counts."""
+        with suppress(StepError), open_source(self.kube.namespace, role) as source:
+            return source.other_successor(role.standby_id)
         return status_of(self.resource).successor
 
     def _goal(self, source: Source, position: GtidSet) -> tuple[Goal, datetime | None]:
