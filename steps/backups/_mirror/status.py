@@ -69,9 +69,13 @@ def mirror_name(to_bucket: str | None, from_bucket: str | None) -> str:
     return f"to-{to_bucket}" if to_bucket else f"from-{from_bucket}"
 
 
+def status_key(namespace: str, cluster: str, name: str) -> str:
+    return f"{FOLDER}/{namespace}/{cluster}/{name}.json"
+
+
 def save_status(own: Bucket, namespace: str, cluster: str, status: MirrorStatus) -> None:
     content = json.dumps(asdict(status), default=datetime.isoformat, indent=1).encode()
-    own.put(f"{FOLDER}/{namespace}/{cluster}/{status.name}.json", content)
+    own.put(status_key(namespace, cluster, status.name), content)
 
 
 def read_statuses(own: Bucket, namespace: str, cluster: str) -> dict[str, MirrorStatus]:

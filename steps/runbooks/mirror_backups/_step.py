@@ -10,7 +10,7 @@ import click
 
 from steps.backups._mirror.checks import judge_losses, judge_source
 from steps.backups._mirror.location import pending_verdicts, pulled_mirror, read_settings
-from steps.backups._mirror.status import MirrorStatus, mirror_name, read_statuses, save_status
+from steps.backups._mirror.status import MirrorStatus, mirror_name, read_statuses, save_status, status_key
 from steps.backups.binlogs.archive.documents import iso
 from steps.backups.catalog.retention import RetentionRules
 from steps.backups.status.backups import BACKUP_OVERDUE
@@ -80,6 +80,11 @@ class MirrorOptions(TargetOptions):
         type=click.BOOL, default=False, help="Keep copying until the run is stopped, as a declared mirror does."
     )
     dry_run: bool = option_field(dry_run_option)
+    forget: bool = option_field(
+        type=click.BOOL,
+        default=False,
+        help="Only remove the status of a mirror that is no longer used, so that checks omit it. Its copies stay.",
+    )
 
 
 @dataclass(frozen=True)
@@ -105,6 +110,8 @@ def mirror_backups(options: MirrorOptions) -> MirrorOutputs:
         raise BadParameters("Set either to-bucket=SECRET to push the backups, or from-bucket=SECRET to pull them.")
     with ExitStack() as opened:
         run = _Run(options, opened)
+        if options.forget:
+            return run.forget()
         try:
             mirror = run.open()
             if mirror.survey.not_found and not options.follow:  # A following mirror waits for the first backup.
@@ -146,6 +153,17 @@ class _Run:
             verdicts=pending_verdicts(own, other) if options.to_bucket else None,
         )
         return Mirror(sides, policy, self.status)
+
+    def forget(self) -> MirrorOutputs:
+        options, status = self._options, self.status
+        known = read_statuses(self._own, options.namespace, options.cluster)
+        if status.name not in known:
+            others = join_names([each.title for each in known.values()]) or "none"
+            raise BadParameters(f"{options.cluster} has no status of {status.title}. Its mirrors: {others}.")
+        if not options.dry_run:
+            self._own.delete(status_key(options.namespace, options.cluster, status.name))
+        verb = "would remove" if options.dry_run else "removed"
+        return MirrorOutputs("", 0, 0, "", f"{verb} the status of {status.title}; its copies stay")
 
     def copy(self, mirror: Mirror) -> None:
         try:

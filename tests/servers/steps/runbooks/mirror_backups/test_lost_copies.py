@@ -14,7 +14,7 @@ from steps.backups.status.binlog_checks import judge_archiving, read_archiving
 from steps.clients.s3.inventory import delete_objects, server_time
 from steps.clients.s3.retry import StorageFull
 from steps.cluster.resource import Cluster
-from steps.core.errors import FoundCritical
+from steps.core.errors import BadParameters, FoundCritical
 from steps.runbooks.mirror_backups._buckets import Sides
 from steps.runbooks.mirror_backups._mirror import Mirror, Policy
 from tests.help.backups.mirror import ONLY_NEWEST
@@ -218,6 +218,18 @@ def test_lost_history_stays_critical_until_it_is_put_back(site):
             site.mirror()
     site.copy.put(key, content)
     assert site.mirror().recoverable_until == until
+
+
+@pytest.mark.variation
+def test_forgotten_mirror_keeps_its_copies(site):
+    site.back_up()
+    site.mirror()
+    copies = data_of(site)
+    site.mirror(forget=True, dry_run=True)
+    with pytest.raises(BadParameters, match=status_of(site).title):
+        site.mirror(forget=True, to_bucket="mistyped")
+    site.mirror(forget=True)
+    assert not read_statuses(site.source, "tiphys", "shop") and data_of(site) == copies
 
 
 def test_status_of_another_release_opens(site):
