@@ -10,6 +10,8 @@ from steps.backups.binlogs.archive.documents import Gap, iso
 from steps.backups.binlogs.archive.layout import Extent
 from steps.backups.binlogs.archive.spans import Span, recoverable_spans, span_of
 from steps.backups.catalog.listing import Backup, Catalog
+from steps.backups.catalog.missing_files import lacking_files
+from steps.backups.status.stored_pieces import with_losses_after
 from steps.clients.s3.bucket import Bucket
 from steps.core.timestamps import format_time
 from tiphys.binlogs.reading import read_extents
@@ -24,6 +26,27 @@ If the archiver's configured maximum lag is longer than this, the maximum lag is
 """
 
 
+def as_stored(
+    extent: Extent, backups: Sequence[Backup], damage: list[str], *, check_all: bool = False
+) -> tuple[Extent, list[Backup]]:
+    """Return a history with its lost pieces as gaps, and the backups without those that have lost files.
+
+    Unless `check_all` is set, only the objects of the latest recovery point are looked for. Losses of files are added
+    to `damage`.
+    """
+    intact = sorted(backups, key=lambda each: each.begin, reverse=True)
+    oldest_checked = None
+    for backup in [each for each in intact if span_of(each, extent)]:
+        if lacking := lacking_files(extent.archive.bucket, backup.name):
+            damage.append(f"The backup {backup.name} lacks {lacking}.")
+            intact.remove(backup)
+            continue
+        oldest_checked = backup
+        if not check_all:
+            break
+    return with_losses_after(extent, oldest_checked) if oldest_checked else extent, intact
+
+
 def backup_spans(bucket: Bucket, backups: Sequence[Backup]) -> tuple[dict[str, Span], list[str]]:
     """Return the recoverable periods by backup name, and the errors from unreadable binlog histories."""
     spans, damage = {}, []
@@ -31,7 +54,8 @@ def backup_spans(bucket: Bucket, backups: Sequence[Backup]) -> tuple[dict[str, S
         extents, problems = read_extents(bucket, namespace, cluster)
         damage += problems
         for extent in reversed(extents):
-            spans.update({backup.name: span for backup in backups if (span := span_of(backup, extent))})
+            stored, intact = as_stored(extent, backups, damage)
+            spans.update({backup.name: span for backup in intact if (span := span_of(backup, stored))})
     return spans, damage
 
 

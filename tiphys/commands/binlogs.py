@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shlex
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -274,6 +275,7 @@ def show_transaction(
 @_json
 @location_options
 @endpoint_option
+@click.option("--check-all", is_flag=True, help="Also look for lost objects before the newest backup. This is slower.")
 @cluster_options
 def show_status(
     cluster: Cluster,
@@ -282,6 +284,7 @@ def show_status(
     endpoint: str | None,
     from_bucket: str | None = None,
     from_namespace: str | None = None,
+    check_all: bool = False,
 ) -> None:
     """Show the recoverable time ranges, gaps and lag.
 
@@ -290,7 +293,7 @@ def show_status(
     """
     from steps.backups.catalog.listing import read_catalog
     from tiphys.binlogs.reading import HOW_TO_ARCHIVE, archived_clusters, no_archive, read_extents
-    from tiphys.binlogs.status import history_lines, history_values
+    from tiphys.binlogs.status import as_stored, history_lines, history_values
     from tiphys.clients._location import location_of, open_location
 
     location = location_of(cluster, from_bucket, from_namespace)
@@ -299,14 +302,18 @@ def show_status(
         if name is not None and not names:
             raise no_archive(bucket, location.namespace, name)
         catalog = read_catalog(bucket, leftovers=False)
-        archives = [read_extents(bucket, location.namespace, item) for item in names]
-    histories = [(extent, extent is extents[0]) for extents, _ in archives for extent in extents]
-    damage = [problem for _, problems in archives for problem in problems]
+        histories, damage = [], []
+        for extents, problems in (read_extents(bucket, location.namespace, item) for item in names):
+            damage += problems
+            for extent in extents:
+                stored, intact = as_stored(extent, catalog.backups, damage, check_all=check_all)
+                histories.append((stored, replace(catalog, backups=intact), extent is extents[0]))
     if as_json:
-        values = [history_values(extent, catalog, newest=newest) for extent, newest in histories]
+        values = [history_values(extent, usable, newest=newest) for extent, usable, newest in histories]
         click.echo(json.dumps({"histories": values, "damage": damage}, indent=2))
     elif histories:
-        click.echo("\n\n".join("\n".join(history_lines(item, catalog, newest=newest)) for item, newest in histories))
+        texts = ["\n".join(history_lines(extent, usable, newest=newest)) for extent, usable, newest in histories]
+        click.echo("\n\n".join(texts))
     elif not damage:
         _echo(wrap(f"Namespace {location.namespace} has no binlog archive. {HOW_TO_ARCHIVE}"))
     _fail_on(damage)

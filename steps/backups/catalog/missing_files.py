@@ -25,19 +25,24 @@ class _Named(Protocol):
 B = TypeVar("B", bound=_Named)
 
 
-def has_all_files(bucket: Bucket, name: str) -> bool:
-    """Return whether every file of a backup is stored with the right size. If not, log that the backup is skipped."""
+def lacking_files(bucket: Bucket, name: str) -> str:
+    """Describe the files of a backup that are not stored with the right size, or return an empty string."""
     source = S3Source(bucket, backup_prefix(name))
     try:
         files = Manifest.parse(source.bucket.get(source.prefix + MANIFEST), physical=True).files
     except InvalidDump:
-        return True  # The restore reports a damaged manifest when it opens the backup.
+        return ""  # The restore reports a damaged manifest when it opens the backup.
     sizes = source.files()
-    missing = [file for file, entry in files.items() if sizes.get(file) != entry.size]
-    if missing:
-        why = f"It lacks {len(missing)} of its {len(files)} files, such as {missing[0]} (missing or of the wrong size)."
-        log("backup-passed-over", backup=name, why=why)
-    return not missing
+    if missing := [file for file, entry in files.items() if sizes.get(file) != entry.size]:
+        return f"{len(missing)} of its {len(files)} files, such as {missing[0]} (missing or of the wrong size)"
+    return ""
+
+
+def has_all_files(bucket: Bucket, name: str) -> bool:
+    """Return whether every file of a backup is stored with the right size. If not, log that the backup is skipped."""
+    if lacking := lacking_files(bucket, name):
+        log("backup-passed-over", backup=name, why=f"It lacks {lacking}.")
+    return not lacking
 
 
 def from_first_intact(bucket: Bucket, backups: Sequence[B]) -> list[B]:

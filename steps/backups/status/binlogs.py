@@ -10,7 +10,7 @@ from steps.backups.binlogs.archive.documents import Fork, Gap
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.catalog.listing import FAIL, Backup
-from steps.backups.status.stored_pieces import first_needed, gaps_of, unreadable_pieces, with_gaps
+from steps.backups.status.stored_pieces import with_losses_after
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.resource import Cluster
 
@@ -86,9 +86,7 @@ def read_binlog_status(
     if not (check_pieces and status.backup):
         return status
     backup = next(each for each in backups if each.name == status.backup)
-    needed = range(first_needed(extent, backup, extent.first.number), extent.last.number + 1)
-    lost = set(unreadable_pieces(extent.archive, needed))
-    return binlog_status(with_gaps(extent, list(gaps_of(extent, lost))), backups, now)
+    return binlog_status(with_losses_after(extent, backup), backups, now)
 
 
 def binlog_status(extent: Extent, backups: Sequence[Backup], now: datetime) -> BinlogStatus:

@@ -143,3 +143,10 @@ def gaps_of(extent: Extent, lost: Collection[int]) -> Iterator[LostPieces]:
 def with_gaps(extent: Extent, gaps: Sequence[Gap]) -> Extent:
     merged = sorted((*extent.last.gaps, *gaps), key=lambda gap: gap.after)
     return replace(extent, last=replace(extent.last, gaps=tuple(merged)))
+
+
+def with_losses_after(extent: Extent, backup: Backup) -> Extent:
+    """Return a history with a gap wherever the bucket has lost pieces that a backup needs."""
+    needed = range(first_needed(extent, backup, extent.first.number), extent.last.number + 1)
+    lost = set(unreadable_pieces(extent.archive, needed))
+    return with_gaps(extent, list(gaps_of(extent, lost)))

@@ -8,6 +8,7 @@ import pytest
 from steps.backups._mirror.checks import judge_mirrors
 from steps.backups._mirror.status import FOLDER, MirrorStatus, read_statuses
 from steps.backups.binlogs.archive.documents import iso
+from steps.backups.catalog.listing import finished_backups
 from steps.backups.catalog.manifest import BaseReference
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
 from steps.backups.status.binlog_checks import judge_archiving, read_archiving
@@ -21,6 +22,7 @@ from tests.help.backups.mirror import ONLY_NEWEST
 from tests.help.s3.faults import ALWAYS, Fault
 from tests.help.s3.pieces import GeneratedArchive
 from tests.help.waiting import eventually
+from tiphys.binlogs.status import as_stored, backup_spans
 
 
 def delete(bucket, prefix):
@@ -259,3 +261,18 @@ def test_loss_in_the_first_bucket_is_critical_until_a_new_backup(site, check):
     assert severities() == ["critical"]
     site.back_up()
     assert severities() == []
+
+
+@pytest.mark.variation
+def test_listed_periods_end_at_a_loss_in_the_first_bucket(site):
+    older = site.back_up()
+    before_loss, lost = site.made.add().last, site.made.add().last
+    newest = site.back_up()
+    site.made.add()
+    backups, extent = finished_backups(site.source), site.made.archive.extent()
+    site.source.delete(lost.file)
+    assert not as_stored(extent, backups, [])[0].last.gaps
+    assert [gap.gtids for gap in as_stored(extent, backups, [], check_all=True)[0].last.gaps] == [lost.gtids]
+    site.source.delete(f"backups/{newest}/rows.zst")
+    spans, [damage] = backup_spans(site.source, backups)
+    assert {name: span.end for name, span in spans.items()} == {older: before_loss.newest} and newest in damage
