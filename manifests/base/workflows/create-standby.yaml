@@ -2073,6 +2073,7 @@ spec:
           - "--skip-gtid={{inputs.parameters.skip-gtid}}"
           - "--routers={{inputs.parameters.routers}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
+          - "--like={{inputs.parameters.like}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -2244,6 +2245,7 @@ spec:
           - name: skip-gtid
           - name: routers
           - name: timeout-seconds
+          - name: like
           - name: can-ask
             value: "false"
       outputs:
@@ -2513,6 +2515,8 @@ spec:
                   value: '{{workflow.parameters.routers}}'
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
+                - name: like
+                  value: '{{workflow.parameters.like}}'
             template: create-standby
             when: '{{steps.plan-standby.outputs.parameters.asks-approval}} != true && ({{steps.plan-standby.outputs.parameters.go}} == true)'
     - name: standby-approved

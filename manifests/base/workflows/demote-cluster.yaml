@@ -26,7 +26,7 @@ spec:
         description: Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.
         value: "20"
       - name: accept
-        description: 'Obstacles to ignore, separated by commas. definer-procedures: no client will write through a procedure that runs as an administrator. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        description: 'Obstacles to ignore, separated by commas. definer-procedures: no client will write through a procedure that runs as an administrator. skipped-transactions: the standby lacks what skip-gtid has left out. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
         value: ''
       - name: reopen
         description: Revoke the record of a demoted cluster, and let it take writes again.

@@ -69,6 +69,12 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: forget
+        description: Only remove the status of a mirror that is no longer used, so that checks omit it. Its copies stay.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
   artifactGC:
     strategy: Never
   entrypoint: mirror-backups
@@ -139,6 +145,7 @@ spec:
           - "--verify-weekly={{inputs.parameters.verify-weekly}}"
           - "--follow={{inputs.parameters.follow}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--forget={{inputs.parameters.forget}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -285,6 +292,7 @@ spec:
           - name: verify-weekly
           - name: follow
           - name: dry-run
+          - name: forget
       outputs:
         parameters:
           - name: recoverable-until

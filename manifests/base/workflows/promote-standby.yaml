@@ -24,7 +24,7 @@ spec:
         description: Time to wait for the record of demote-cluster, or for a replay that makes no progress.
         value: "900"
       - name: accept
-        description: 'Losses to accept, separated by commas. divergence: the standby has local writes. data-loss: force the promotion without a record. With that, no-replay applies nothing more, and no-archive does not wait for this site''s bucket.'
+        description: 'Losses to accept, separated by commas. divergence: the standby has local writes. skipped-transactions: it lacks what skip-gtid has left out. data-loss: force the promotion without a record. With that, no-replay applies nothing more, no-archive does not wait for this site''s bucket, and other-successor confirms that no client can write to another standby for which the source was demoted.'
         value: ''
       - name: clients-stopped
         description: Your confirmation for a forced promotion that no client can write to the source.

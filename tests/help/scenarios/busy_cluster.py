@@ -21,8 +21,8 @@ SWITCH_IN_PROGRESS = 4094
 
 
 @contextmanager
-def application_on(platform, cluster, habits=ALL_HABITS, **options):
-    """Run the application during a block. Then check its event and its writes, and remove it."""
+def application_on(platform, cluster, habits=ALL_HABITS, at_rest=lambda: None, **options):
+    """Run the application during a block. Then check its event and its writes, call `at_rest`, and remove it."""
     router = platform.kube.service_address(cluster)
     password = secrets.token_hex()
     application = Application(
@@ -39,6 +39,7 @@ def application_on(platform, cluster, habits=ALL_HABITS, **options):
         if Habit.EVENT in habits:
             assert_event_runs(application, group)
         assert not list(unexpected_errors(application.history))
+        at_rest()
     finally:
         _administer(platform, cluster, UNINSTALL)
 

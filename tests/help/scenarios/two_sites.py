@@ -14,12 +14,15 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import is_over, suspended_nodes
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, query
+from steps.cluster._standby.status import status_of
+from steps.cluster.login import find_login
 from steps.core.errors import StepError
 from steps.orchestration.manifest import arguments_of, template_of
 from tests.help.application.clients import Application
 from tests.help.application.connection import execute
 from tests.help.application.schema import SCHEMA, install_statements
 from tests.help.mysql.moving_shop import repeating
+from tests.help.mysql.server_state import differences, read_state
 from tests.help.scenarios.busy_cluster import assert_event_runs, assert_no_write_is_lost, wait_for_writes
 from tests.help.scenarios.cluster_health import wait_until_healthy
 from tests.help.scenarios.platform_run import UNSYNCED, Platform, kill_server, wait_for
@@ -57,13 +60,16 @@ class Site:
         """Make a run that must ask for approval."""
         return self.approve(self.platform.submit(runbook, cluster=self.name, **parameters))
 
-    def approve(self, name):
+    def wait_for_form(self, name):
         def has_stopped():
             run = self.platform.kube.get("workflows", name)
             assert not is_over(run), self.platform.logs(self.platform.ended(name))
             return suspended_nodes(run)
 
         wait_for(has_stopped, f"{name} to ask for approval")
+
+    def approve(self, name):
+        self.wait_for_form(name)
         assert self.platform.tiphys("resume", name, "-p", "approve=YES").returncode == 0
         return self.succeeded(name)
 
@@ -120,6 +126,26 @@ class Site:
 
     def router(self, port=ROUTER_RW_PORT):
         return self.platform.kube.service_address(self.name), port
+
+    def status(self):
+        return status_of(self.platform.kube.cluster(self.name))
+
+    def commit(self, statement):
+        """Run a statement, and return its GTID. A tag tells it apart from the Routers' transactions."""
+        tag = f"t{secrets.token_hex(4)}"
+        [(group,)] = self.sql(f"SET gtid_next = 'AUTOMATIC:{tag}'", statement, "SELECT @@group_replication_group_name")
+        return f"{group}:{tag}:1"
+
+    def state(self):
+        """Return the rows, definitions and accounts. An event is enabled at only one site, so its status is omitted."""
+        kube = self.platform.kube
+        root = find_login(kube, kube.cluster(self.name)).credentials
+        state = read_state(self.healthy().primary.address, root.user, root.password)
+        return {key: values | {"status": ""} if key[0] == "events" else values for key, values in state.items()}
+
+    def assert_equals(self, source):
+        self.wait_for(source)
+        assert not differences(source.state(), self.state())
 
     def wait_for(self, source):
         """Wait until this standby has what its source has committed so far."""

@@ -4,6 +4,7 @@ import base64
 import os
 import re
 import subprocess
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -23,14 +24,17 @@ def commands_of(page):
     return re.findall(r"```sh\n(.*?)```", (PROJECT / "docs" / page).read_text(), re.DOTALL)
 
 
-def test_restore_from_a_pushed_mirror(tmp_path):
-    def run(script):
-        environment = platform.environment | {"PATH": f"{Path(TIPHYS).parent}{os.pathsep}{os.environ['PATH']}"}
-        done = subprocess.run(["bash", "-ec", script], cwd=tmp_path, env=environment, capture_output=True, text=True)
-        assert done.returncode == 0, done.stdout + done.stderr[-3000:]
+def run_script(platform, folder, script):
+    environment = platform.environment | {"PATH": f"{Path(TIPHYS).parent}{os.pathsep}{os.environ['PATH']}"}
+    done = subprocess.run(["bash", "-ec", script], cwd=folder, env=environment, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr[-3000:]
+    return done.stdout
 
-    create_key, *recovery = commands_of("disaster-recovery.md")
+
+def test_restore_from_a_pushed_mirror(tmp_path):
+    _promotion, create_key, *recovery = commands_of("disaster-recovery.md")
     with local_platform() as platform, local_second_bucket(platform.kube) as secret:
+        run = partial(run_script, platform, tmp_path)
         offsite = platform.kube.secret(secret)
         for name in ("accessKey", "secretKey"):
             (tmp_path / name).write_text(f"{offsite[name]}\n")
@@ -46,7 +50,7 @@ def test_restore_from_a_pushed_mirror(tmp_path):
 
         location = f"{offsite['bucket']} --from-literal=endpoint={offsite['endpoint']}"
         run(
-            "".join(commands_of("mirror.md"))
+            "".join(commands_of("mirror.md")[:2])
             .replace("tiphys-offsite", location)
             .replace("eu-west-1", offsite["region"])
         )
@@ -59,3 +63,13 @@ def test_restore_from_a_pushed_mirror(tmp_path):
         with connect(platform, "demo2") as connection:
             rows = {(table, row[0]) for table in TABLES for row in query(connection, f"TABLE {shop.schema}.{table}")}
     assert rows and rows == set(shop.acknowledged)
+
+
+def test_mirror_on_the_local_platform(tmp_path):
+    *_, pull, local = commands_of("mirror.md")
+    with local_platform() as platform:
+        platform.succeeds("deploy-cluster", cluster="demo", servers=1, routers=0, mycnf=UNSYNCED)
+        backup = platform.succeeds("backup", cluster="demo").outputs["backup"]
+        assert backup in run_script(platform, tmp_path, local)
+        run_script(platform, tmp_path, pull.replace("site-a", "offsite").replace("orders", "tiphys"))
+        assert backup in platform.tiphys("backups", "list", "--from-namespace=tiphys").stdout

@@ -13,10 +13,12 @@ from tests.help.scenarios.two_sites import Site, TwoSites
 def new_sites(platform):
     prefix = f"s{secrets.token_hex(2)}"
 
-    def create(*statements, method="tiphys", source_servers=1, servers=1, **parameters):
+    def create(*statements, method="tiphys", source_servers=1, servers=1, backups="keep", **parameters):
         """`statements` run before the backup."""
         first, second = Site(platform, f"{prefix}-a"), Site(platform, f"{prefix}-b")
-        first.succeeds("deploy-cluster", servers=source_servers, routers=1, mycnf=UNSYNCED, join_guard="off")
+        first.succeeds(
+            "deploy-cluster", servers=source_servers, routers=1, mycnf=UNSYNCED, join_guard="off", backups=backups
+        )
         sites = TwoSites(first, second)
         first.sql("DO 0", *statements)
         first.succeeds("backup", method=method)

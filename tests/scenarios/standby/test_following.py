@@ -10,7 +10,6 @@ import pytest
 
 from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
 from steps.clients.kube.pods import name_of
-from steps.cluster._standby.status import status_of
 from tests.help.application.schema import SCHEMA, USER
 from tests.help.mysql.moving_shop import repeating
 from tests.help.s3.second_bucket import bucket_secret
@@ -25,10 +24,6 @@ FORCED = {"accept": "data-loss", "clients_stopped": True, "dry_run": False}
 PROBES = f"TABLE {SCHEMA}.probes"
 
 
-def status(site):
-    return status_of(site.platform.kube.cluster(site.name))
-
-
 def stop_runs(site, template):
     for run in site.runs(template):
         site.platform.kube.delete("workflows", run)
@@ -39,7 +34,7 @@ def test_forced_promotion_loses_exactly_the_writes_after_the_reported_commit(pla
     sites = new_sites(f"CREATE EVENT {SCHEMA}.nightly ON SCHEDULE EVERY 1 DAY DO DO 1")
     source, standby = sites.primary, sites.standby
     source.sql(f"GRANT PROCESS ON *.* TO root, {USER}")
-    wait_for(lambda: status(standby).failure, "the follower to stop")
+    wait_for(lambda: standby.status().failure, "the follower to stop")
     checked = standby.fails("check-cluster", "together with")
     [skip] = [each for each in checked.next if "skip-gtid" in each.get("parameters", {})]
     standby.succeeded(platform.follow(skip).name)
@@ -51,10 +46,11 @@ def test_forced_promotion_loses_exactly_the_writes_after_the_reported_commit(pla
         time.sleep(1)
     unconfirmed = standby.fails("promote-standby", "clients-stopped=true", accept="data-loss")
     print(unconfirmed.outputs["summary"])
-    assert "last sign of life" in unconfirmed.outputs["summary"]
+    assert "this standby reads ends at" in unconfirmed.outputs["summary"]
     confirmed = platform.submit_command(unconfirmed.next[0]["manual"].splitlines()[-1])
     done = standby.approve(confirmed)
     assert done.outputs["last-committed"] in unconfirmed.outputs["summary"]
+    assert skip["parameters"]["skip-gtid"] in done.outputs["summary"]
     [events] = [each for each in done.next if "nightly" in each["reason"]]
     # The local platform's containers have no client, so only the command's statement is run.
     standby.sql(shlex.split(events["manual"].splitlines()[-1])[-1])
@@ -65,6 +61,7 @@ def test_forced_promotion_loses_exactly_the_writes_after_the_reported_commit(pla
     assert not sites.try_write(standby)
 
     refused = source.fails("create-standby", f"changed {SCHEMA}.probes", from_cluster=standby.name)
+    assert f"changed the account {USER}" in platform.logs(refused)
     assert [each["runbook"] for each in refused.next] == ["backup", "create-standby"]
     assert not sites.try_write(source)
     wait_for(lambda: not standby.runs("backup"), "the backup after the promotion")
@@ -92,7 +89,7 @@ def test_delayed_standby_stops_before_a_mistake(platform, backup_key, new_sites)
     assert standby.sql(PROBES) == []
 
     standby.sql(f"INSERT INTO {SCHEMA}.probes VALUES (-1)")
-    wait_for(lambda: status(standby).local_writes, "the divergence to be reported")
+    wait_for(lambda: standby.status().local_writes, "the divergence to be reported")
     checked = standby.fails("check-cluster", "has diverged")
     [accept] = [each for each in checked.next if "skip-gtid" in each.get("parameters", {})]
     standby.succeeded(platform.follow(accept).name)
@@ -139,7 +136,7 @@ def test_fence_holds_through_failures_and_routine_changes(platform, new_sites):
         ]:
             print(standby.succeeds(runbook, **parameters).outputs.get("summary"))
             assert_following()
-    assert not status(standby).local_writes
+    assert not standby.status().local_writes
 
 
 @pytest.mark.soak
@@ -153,9 +150,9 @@ def test_follower_resumes_after_a_cure_and_promotion_needs_no_source_bucket(plat
             f"CREATE TABLE {SCHEMA}.files (id INT PRIMARY KEY, content LONGBLOB)",
             f"INSERT INTO {SCHEMA}.files VALUES (1, REPEAT('x', 3000000))",
         )
-        wait_for(lambda: "error 1418" in status(standby).failure, "the applier's error")
+        wait_for(lambda: "error 1418" in standby.status().failure, "the applier's error")
         standby.succeeds("set-config", settings=f"log_bin_trust_function_creators=ON;{TRANSACTION_LIMIT}=2000000")
-        wait_for(lambda: TRANSACTION_LIMIT in status(standby).failure, "the large transaction")
+        wait_for(lambda: TRANSACTION_LIMIT in standby.status().failure, "the large transaction")
         standby.succeeds("set-config", settings=f"{TRANSACTION_LIMIT}=0")
         standby.wait_for(source)
         assert standby.sql(f"SELECT LENGTH(content) FROM {SCHEMA}.files") == [(3_000_000,)]
@@ -182,7 +179,7 @@ def test_standby_is_upgraded_and_replaced(platform, new_sites):
     sites.assert_read_only(standby)
     assert "its data is" in standby.succeeds("check-cluster").outputs["summary"]
     standby.sql(f"TRUNCATE {SCHEMA}.probes")
-    wait_for(lambda: status(standby).local_writes, "the divergence to be reported")
+    wait_for(lambda: standby.status().local_writes, "the divergence to be reported")
     replacement = standby.fails("check-cluster", "has diverged").next[0]
     standby.succeeded(platform.follow(replacement).name)
     Site(platform, replacement["parameters"]["cluster"]).wait_for(source)

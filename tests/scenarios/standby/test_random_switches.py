@@ -1,4 +1,7 @@
-"""Switches there and back beside the application, while steps, followers and primaries are killed at random."""
+"""Switches there and back beside the application, while steps, followers and primaries are killed at random.
+
+A second standby follows the first site. It must report the switch, and be equal again after the way back.
+"""
 
 import os
 import random
@@ -11,7 +14,7 @@ from steps.cluster.locks import cluster_lock
 from tests.help.application.schema import SCHEMA
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import wait_for
-from tests.help.scenarios.two_sites import RUN_SECONDS
+from tests.help.scenarios.two_sites import RUN_SECONDS, Site
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3600)]
 
@@ -79,6 +82,9 @@ def test_at_most_one_site_takes_writes_and_none_is_lost(platform, new_sites, see
     # A killed primary causes a failover at one site and a full restart at the other. Each site has both roles.
     sizes = chance.sample([1, 3], 2)
     sites = new_sites(source_servers=sizes[0], servers=sizes[1])
+    first = sites.primary
+    bystander = Site(platform, f"{first.name}2")
+    bystander.follow(first, servers=1, routers=1)
     with sites.running(seed=seed, hold_seconds=3):
         for _ in range(2):
             source, standby = sites.primary, sites.standby
@@ -96,5 +102,10 @@ def test_at_most_one_site_takes_writes_and_none_is_lost(platform, new_sites, see
                 repaired = standby.succeeds("repair-cluster", dry_run=False)
                 print(repaired.outputs["summary"])
                 assert f"{SCHEMA}.tick" in platform.logs(repaired)
+            if source is first:
+                wait_for(lambda: bystander.status().successor, "the second standby to notice the switch")
+                bystander.fails("check-cluster", standby.standby_id)
             sites.exchange_roles()
+    bystander.assert_equals(sites.primary)
+    wait_for(lambda: not bystander.status().successor, "the second standby to notice the way back")
     print(f"Seed {seed}: {len(sites.application.history.acknowledged)} writes, with pauses of {sites.pauses()} s")

@@ -6,10 +6,7 @@ import pytest
 
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster._standby.status import status_of
-from steps.cluster.login import find_login
 from tests.help.application.schema import SCHEMA, USER
-from tests.help.mysql.server_state import differences, read_state
 from tests.help.s3.second_bucket import bucket_secret
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.shop_writers import connect
@@ -32,17 +29,6 @@ SHOP = (
 DUMP = b"CREATE TABLE items (id INT PRIMARY KEY, name TEXT);\nINSERT INTO items VALUES (7, 'imported');\n"
 
 
-def state_of(site):
-    kube = site.platform.kube
-    root = find_login(kube, kube.cluster(site.name)).credentials
-    return read_state(site.healthy().primary.address, root.user, root.password)
-
-
-def assert_equal(source, standby):
-    standby.wait_for(source)
-    assert not differences(state_of(source), state_of(standby))
-
-
 def commit(site, statement):
     with connect(site.platform, site.name) as connection:
         before = executed(connection)
@@ -56,7 +42,7 @@ def test_standby_equals_its_source_after_each_runbook(platform, new_sites):
 
     def follows(runbook, **parameters):
         source.succeeds(runbook, **parameters)
-        assert_equal(source, standby)
+        standby.assert_equals(source)
 
     mistake = commit(source, "DELETE FROM s.orders WHERE id > 1")
     standby.wait_for(source)
@@ -91,10 +77,10 @@ def test_advice_replaces_a_stopped_standby(platform, new_sites, is_remote):
         sites = new_sites(NO_EVENT, from_bucket=secret)
         source, standby = sites.primary, sites.standby
         source.sql(f"GRANT PROCESS ON *.* TO root, {USER}")
-        wait_for(lambda: status_of(kube.cluster(standby.name)).failure, "the follower to stop")
+        wait_for(lambda: standby.status().failure, "the follower to stop")
         _, backup, create, *_ = standby.fails("check-cluster", "together with").next
         assert standby.fails("promote-standby", "cannot reach").next[:2] == [backup, create]
         run = platform.run_command(backup["manual"].splitlines()[-1]) if is_remote else platform.follow(backup)
         source.succeeded(run.name)
         standby.succeeded(platform.follow(create).name)
-        assert_equal(source, Site(platform, create["parameters"]["cluster"]))
+        Site(platform, create["parameters"]["cluster"]).assert_equals(source)

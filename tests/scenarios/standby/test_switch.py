@@ -43,6 +43,7 @@ def test_switch_there_and_back(new_sites):
             print(f"Reported {reported} s without writes, and the clients saw {sites.pauses()[-1]:.1f} s.")
             assert reported == pytest.approx(sites.pauses()[-1], abs=1)
             assert sites.primary.sql(EVENTS) == [("nightly",), ("tick",)]
+            assert sites.primary.sql(EVENTS.replace("ENABLED", "DISABLED")) == [("retired",)]
     sites.primary.fails("demote-cluster", "was used in an earlier switch", to=used_id)
     checked = sites.standby.succeeds("check-cluster")
     listed = sites.standby.platform.tiphys("clusters").stdout
@@ -152,8 +153,9 @@ def test_events_survive_a_failover_at_the_end_of_a_reopening(new_sites):
 @pytest.mark.soak
 def test_commands_of_the_manual(platform, request):
     standby_id = ""
+    planned = (PROJECT / "docs/standby.md").read_text().partition("## If the source is lost")[0]
     east, west = Site(platform, "east"), Site(platform, "west")
-    for command in re.findall(r"^tiphys (.*)", (PROJECT / "docs/standby.md").read_text(), re.MULTILINE):
+    for command in re.findall(r"^tiphys (.*)", planned, re.MULTILINE):
         if "demote-cluster" not in command:
             wait_for(lambda: not west.runs("promote-standby"), "the promotion")
         done = platform.tiphys(*command.replace("STANDBY_ID", standby_id).split())

@@ -19,3 +19,9 @@ rules:
       - pods
     verbs:
       - patch
+  - apiGroups:
+      - argoproj.io
+    resources:
+      - workflows
+    verbs:
+      - list

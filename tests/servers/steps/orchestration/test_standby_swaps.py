@@ -1,15 +1,16 @@
-"""A standby's replay of table swaps, from a real archive into a second server."""
+"""A standby's view of table swaps and changed accounts, in a real archive."""
 
 from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
 
+from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.binlog.events import CHUNK_BYTES
-from steps.orchestration._standby.changes import Unappliable
+from steps.orchestration._standby.changes import Unappliable, changed_data
 from steps.orchestration._standby.replay import Replay
 from steps.orchestration._standby.source import Source
 from tests.help.backups.binlogs import plain_session, sql
@@ -81,3 +82,28 @@ def test_move_between_the_application_and_an_own_schema_stops_the_replay(source,
         follow(source, copy)
     assert stopped.value.gtid == str(gtid)
     assert sql(copy, "SHOW TABLES IN app") == [("orders",)]
+
+
+@pytest.mark.slow
+def test_changes_to_application_accounts_are_writes(source):
+    expected = {
+        "CREATE USER leaver IDENTIFIED BY 'x'": "the account leaver",
+        "SET PASSWORD FOR leaver = 'y'": "the account leaver",
+        "GRANT PROCESS ON *.* TO leaver": "the account leaver",
+        "REVOKE PROCESS ON *.* FROM leaver": "the account leaver",
+        "UPDATE mysql.user SET max_questions = 5 WHERE user = 'leaver'": "mysql.user",
+        "CREATE USER boss, mysql_innodb_cluster_7": "",
+        "GRANT SELECT ON app.* TO boss": "",
+        "DROP USER boss, mysql_innodb_cluster_7, leaver": "the account leaver",
+    }
+    statements = {str(source.commit(each)): each for each in expected}
+    source.catch_up()
+    archive = Source(source.bucket, source.archive.history.name)
+    last = archive.extent.last
+    found = {
+        statements[str(each.gtid)]: changed_data(each, reader.checksum_bytes, administrator="boss")
+        for _, reader in open_pieces(source.archive, range(last.number + 1), last.known, archive.keyring)
+        for each in reader.transactions()
+        if str(each.gtid) in statements
+    }
+    assert found == expected

@@ -1,6 +1,7 @@
 """Tests that a mirror, and the checks of the first bucket, report what their bucket holds."""
 
 import json
+import random
 from datetime import UTC, datetime
 
 import pytest
@@ -276,3 +277,28 @@ def test_listed_periods_end_at_a_loss_in_the_first_bucket(site):
     site.source.delete(f"backups/{newest}/rows.zst")
     spans, [damage] = backup_spans(site.source, backups)
     assert {name: span.end for name, span in spans.items()} == {older: before_loss.newest} and newest in damage
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("seed", [pytest.param(n, marks=[pytest.mark.soak] * (n > 1)) for n in range(1, 21)])
+def test_after_any_loss_the_copy_is_whole_or_its_advice_makes_it_so(site, seed):
+    chance = random.Random(seed)
+    site.back_up()
+    for _ in range(5):
+        actions = [site.back_up, site.prune_source, lambda: site.made.add(chance.randint(1, 9))]
+        for action in chance.choices(actions, k=3):
+            action()
+        site.mirror()
+        before = data_of(site)
+        lost = chance.sample(sorted(before), chance.choice([1, 1, 3, len(before)]))
+        delete_objects(site.copy, lost)
+        try:
+            site.mirror()
+        except FoundCritical:
+            assert not all(map(site.source.keys, lost)), "the source still has everything"
+            site.back_up()
+            site.made.add()
+            site.mirror()
+            site.mirror(min_age_days=0, **ONLY_NEWEST)  # This removes what the finding has named.
+            site.mirror(min_age_days=14)
+        assert status_of(site).until == site.check_restorable() == site.made.last.newest, lost

@@ -1,15 +1,22 @@
 """Tests of what a standby reads from an archive or its mirror."""
 
+import uuid
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 
 import pytest
 
 from steps.backups.binlogs.archive.documents import Fork, Gap, Piece
 from steps.backups.binlogs.archive.layout import Archive
 from steps.clients.s3.bucket import Bucket
+from steps.cluster._standby.role import ANNOTATION, Role
+from steps.cluster._standby.status import Successor
+from steps.cluster.resource import Cluster
 from steps.orchestration._standby.records import Kind, Record, follows, new_standby_id, read_records
 from steps.orchestration._standby.source import Source
+from steps.runbooks.create_standby._options import StandbyOptions
+from steps.runbooks.create_standby._start import find_start
 from tests.help.s3.pieces import GeneratedArchive
 
 
@@ -54,7 +61,40 @@ def test_pruning_a_new_history_and_a_fork_are_obstacles(site):
     fork = Fork(after=made.created, found=datetime.now(UTC), reason="")
     Archive(site.source, replace(made.archive.history, ended_by=fork)).save_history()
     goal = source_of(site).goal(made.gtids(0, 1))
-    assert "forked" in goal.obstacle and not goal.gtids
+    assert "forked" in goal.obstacle and goal.gtids == made.last.known
+    assert source_of(site).goal(made.gtids(0, 1), delay_seconds=2 * 86400).gtids == made.gtids(0, 1)
+
+
+@pytest.mark.slow
+def test_demotion_for_another_standby_counts_until_the_source_takes_the_writes_again(site):
+    made = site.made.add()
+    history, began = made.archive.history.name, made.created.timestamp()
+
+    def successor_after(record):
+        record.store(site.source)
+        return source_of(site).other_successor("own")
+
+    demotion = Record(kind=Kind.DEMOTION, standby_id="ab", history=history, gtids=str(made.last.known), time=began)
+    assert not successor_after(replace(demotion, history="tiphys/shop/earlier", time=began - 1))
+    assert successor_after(demotion) == Successor(standby_id="ab", since=began)
+    assert not source_of(site).other_successor("ab")
+    assert not successor_after(replace(demotion, kind=Kind.REVOCATION))
+    assert successor_after(replace(demotion, time=began + 1))
+    promotion = replace(demotion, kind=Kind.PROMOTION, history="west/shop/1", time=began + 2)
+    made.add()
+    assert successor_after(promotion) == Successor(standby_id="ab", since=began + 1, cluster="west/shop")
+    made.group = str(uuid.uuid4())
+    made.add()
+    assert source_of(site).other_successor("own").is_followed
+    assert not successor_after(replace(promotion, standby_id="cd", history=history))
+
+
+@pytest.mark.slow
+def test_skip_that_only_the_base_records_is_found(site):
+    made = site.made.add(8)
+    assert not source_of(site).out_of_order(made.gtids(0, 3))
+    assert not source_of(site).out_of_order(made.gtids(0, 9))
+    assert source_of(site).out_of_order(made.gtids(0, 3) | made.gtids(7)) == made.gtids(7)
 
 
 @pytest.mark.variation
@@ -71,3 +111,14 @@ def test_requests_for_a_new_piece_do_not_grow_with_the_archive(site):
         counts.append(len(site.proxy.requests))
         source.bucket.close()
     assert counts == [2, 2]
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("direction", ["from_bucket"])
+def test_standby_keeps_its_bucket_if_only_the_delay_is_given(site):
+    location = {"from-bucket": site.parameters["from_bucket"]}
+    role = Role(uid="u", phase="standby", history=site.made.archive.history.name, location=location)
+    standby = Cluster(metadata={"name": "shop", "uid": "u", "annotations": {ANNOTATION: role.stored()}})
+    options = StandbyOptions(namespace="tiphys", cluster="shop", from_cluster="shop", delay="2h")
+    start = find_start(SimpleNamespace(find_cluster=lambda _: standby), options)
+    assert start.role == replace(role, delay_seconds=7200)
