@@ -121,6 +121,7 @@ bench: setup ## Run each benchmark that starts its own servers, at a small size
 	python bench/binlog_pieces.py --pieces 200 --no-unbundled
 	python bench/binlog_prune.py --removed 200
 	python bench/mirror.py --megabytes 40 --pieces 200
+	python bench/mirror_presence.py --pieces 1000
 	python bench/standby.py --rows 20000 --seconds 15 --backlog 5000
 	python bench/binlog_archive.py --transactions 1000 --rounds 1
 	python bench/recent_commits.py --megabytes 20
