@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from contextlib import closing
 
 from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy, read_source, sized_like
@@ -16,7 +15,6 @@ from steps.cluster.resource import Cluster
 from steps.cluster.spec.copy import differences
 from steps.cluster.spec.creation import create_cluster, plan_cluster
 from steps.cluster.spec.innodbcluster import (
-    CREATED_BY_ANNOTATION,
     ClusterRequest,
     my_cnf,
 )
@@ -81,6 +79,4 @@ def checked_copy(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRe
     resource = plan_cluster(kube, cluster, wanted, source)
     resource["spec"]["instances"] = start_with
     resource["metadata"]["annotations"] = {LIKE_ANNOTATION: source.name, SERVERS_ANNOTATION: str(wanted.servers)}
-    if run := os.environ.get("TIPHYS_WORKFLOW"):
-        resource["metadata"]["annotations"][CREATED_BY_ANNOTATION] = run
     return resource
