@@ -52,6 +52,13 @@ def restore_documents(extent: Extent, known_start: int | None) -> int:
     return max(archive.start().piece, known_start or 0)
 
 
+def accept_lost_end(extent: Extent) -> None:
+    """Remove a status that names a lost piece, which would keep a superseded history from being read and pruned."""
+    archive = extent.archive
+    if extent.status is None and archive.bucket.keys(archive.prefix + STATUS):
+        archive.bucket.delete(archive.prefix + STATUS)
+
+
 def is_json(bucket: Bucket, key: str) -> bool:
     with suppress(ObjectNotFound, ValueError):
         return bool(json.loads(bucket.get(key)))

@@ -32,7 +32,7 @@ from steps.core.log import log
 from steps.runbooks.mirror_backups._audit import MAX_CHANGES
 from steps.runbooks.mirror_backups._backups import copy_again, in_copy_order, lost_files
 from steps.runbooks.mirror_backups._buckets import DamagedSource, Sides
-from steps.runbooks.mirror_backups.lost_binlogs import FolderRepair, is_json, restore_documents
+from steps.runbooks.mirror_backups.lost_binlogs import FolderRepair, accept_lost_end, is_json, restore_documents
 
 ROUNDS = 96
 """Each folder of pieces is listed at least once in this many rounds."""
@@ -104,6 +104,8 @@ class Presence:
             lost += self._check_history(extent, backups)
             self._unchecked.discard(extent.archive.history.name)
         self._conclude(backups, lost, began)
+        for superseded in self._kept(extents())[:-1]:
+            accept_lost_end(superseded)
         self._lost_ends = []
         self._round += 1
         self.is_repairing = False

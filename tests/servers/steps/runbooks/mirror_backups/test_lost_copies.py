@@ -280,7 +280,7 @@ def test_listed_periods_end_at_a_loss_in_the_first_bucket(site):
 
 
 @pytest.mark.variation
-@pytest.mark.parametrize("seed", [pytest.param(n, marks=[pytest.mark.soak] * (n > 1)) for n in range(1, 21)])
+@pytest.mark.parametrize("seed", [pytest.param(n, marks=[pytest.mark.soak] * (n != 5)) for n in range(1, 21)])
 def test_after_any_loss_the_copy_is_whole_or_its_advice_makes_it_so(site, seed):
     chance = random.Random(seed)
     site.back_up()
