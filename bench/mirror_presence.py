@@ -116,6 +116,7 @@ def full_check(mirror: Mirror, made: GeneratedArchive, traffic: Traffic) -> dict
 
 def idle_day(mirror: Mirror, made: GeneratedArchive, traffic: Traffic) -> dict[str, int]:
     follower = following.Follower(mirror)
+    mirror._audit.positions.clear()  # Both days compare the same page.
 
     def copy_archiver_status() -> None:
         status = made.archive.extent().status

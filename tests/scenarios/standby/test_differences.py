@@ -86,8 +86,9 @@ def test_follower_waits_at_the_target_during_the_approval(platform, new_sites):
     planned = standby.succeeds("promote-standby", before_gtid=mistake, **FORCED)
     [deadline] = re.findall(r"passes the target at (\S+),", shown(planned))
     assert datetime.fromisoformat(deadline).timestamp() <= committed + 3600
-    real_run, more_time = planned.next
-    assert "delay 2" in shown(standby.succeeded(platform.follow(more_time).name))
+    more_time, real_run = planned.next
+    standby.succeeded(platform.follow(more_time).name)
+    assert role_of(platform.kube.cluster(standby.name)).delay_seconds == 7200
 
     promotion = platform.submit_command(command_in(real_run))
     standby.wait_for_form(promotion)
