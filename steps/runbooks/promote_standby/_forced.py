@@ -53,7 +53,8 @@ class ForcedPromotion(Promotion):
         if not self.options.clients_stopped:
             reason = "a bucket cannot fence the source, and silence does not prove that it is down"
             plan.refusals.append(f"{reason}: stop its clients, then set clients-stopped=true")
-        if plan.found and (plan.refusals or self.dry_run):
+        may_continue = self.dry_run and not self.lock_refusals()
+        if plan.found and (plan.refusals or may_continue):
             plan.advice = self._next_runs(plan, role)
         if successor := plan.found and plan.found.successor:
             plan = self._with_successor(plan, successor)

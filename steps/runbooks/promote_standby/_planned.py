@@ -61,7 +61,7 @@ class PlannedPromotion(Promotion):
             return Plan(refusals=[f"the standby cannot reach its source's last transaction: {reason}"], advice=advice)
         if role.skipped and SKIPPED not in self.options.accepted:
             return self._refuse_skipped(role)
-        if self.dry_run:
+        if self.dry_run and not self.lock_refusals():
             offer(resubmit(RUNBOOK.name, self.options, "The run waits for the demotion, so start it first."))
         delayed = (
             "The delayed transactions are applied while no site takes writes. Run create-standby with delay=0 first."

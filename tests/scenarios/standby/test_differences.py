@@ -130,7 +130,9 @@ def test_passed_target_is_restored_and_a_terminated_promotion_is_repeated(platfo
     waiting = standby.start_promotion()
     platform.tiphys("terminate", waiting)
     platform.ended(waiting)
-    [command] = re.findall("`(tiphys submit .*?)`", shown(standby.fails("promote-standby", waiting, **FORCED)))
+    locked = standby.fails("promote-standby", waiting, **FORCED)
+    assert "reap-once" in [each.get("runbook") for each in locked.next]
+    [command] = re.findall("`(tiphys submit .*?)`", shown(locked))
     standby.succeeded(platform.run_command(command).name)
 
     pages = [
