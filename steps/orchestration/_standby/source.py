@@ -102,8 +102,10 @@ class Source:
         """Return the transactions of `base` that were archived well after one that it lacks."""
         last = self.extent.last
         first_lacking = self.extent.find(lambda piece: not base.contains(piece.known))
-        # Members can log concurrent commits in different orders, so the next piece does not count either.
-        return base & (last.known - self.piece(min(first_lacking + 1, last.number)).known)
+        with suppress(DamagedArchive):  # The standby no longer needs that piece.
+            # Members can log concurrent commits in different orders, so the next piece does not count either.
+            return base & (last.known - self.piece(min(first_lacking + 1, last.number)).known)
+        return GtidSet()
 
     def goal(self, position: GtidSet, delay_seconds: int = 0) -> Goal:
         """Return the furthest point that a standby may reach now. The delay must not grow between calls."""

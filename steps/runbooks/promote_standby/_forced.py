@@ -112,8 +112,10 @@ class ForcedPromotion(Promotion):
             _archive_end(source.extent.complete_until.timestamp()),
             *([sentence(f"the replay ends early, because {goal.obstacle}")] if goal.obstacle else []),
         ]
-        if following and role.delay_seconds and (self.dry_run or not self.options.clients_stopped):
-            warnings.append(_deadline(following + timedelta(seconds=role.delay_seconds)))
+        target_time = following or (self._target and self._target.until)
+        holds_follower = self.options.clients_stopped and not self.dry_run
+        if target_time and role.delay_seconds and not holds_follower:
+            warnings.append(_deadline(target_time + timedelta(seconds=role.delay_seconds)))
         action = f"apply the archive of {role.source} up to the target or its end, and lose all later writes"
         found = Found(role, successor=self._read_successor(role))
         return Plan(found=found, actions=[action], warnings=warnings, state={"replays": True})

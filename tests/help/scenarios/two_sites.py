@@ -131,7 +131,7 @@ class Site:
         return status_of(self.platform.kube.cluster(self.name))
 
     def commit(self, statement):
-        """Run a statement, and return its GTID. A tag tells it apart from the Routers' transactions."""
+        """Run a statement, and return its GTID. A tag distinguishes it from the Routers' transactions."""
         tag = f"t{secrets.token_hex(4)}"
         [(group,)] = self.sql(f"SET gtid_next = 'AUTOMATIC:{tag}'", statement, "SELECT @@group_replication_group_name")
         return f"{group}:{tag}:1"

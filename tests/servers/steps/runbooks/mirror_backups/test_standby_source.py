@@ -95,6 +95,8 @@ def test_skip_that_only_the_base_records_is_found(site):
     assert not source_of(site).out_of_order(made.gtids(0, 3))
     assert not source_of(site).out_of_order(made.gtids(0, 9))
     assert source_of(site).out_of_order(made.gtids(0, 3) | made.gtids(7)) == made.gtids(7)
+    site.source.put(made.archive.manifest_key(5), b"{")
+    assert not source_of(site).out_of_order(made.gtids(0, 3))
 
 
 @pytest.mark.variation
