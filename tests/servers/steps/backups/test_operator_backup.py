@@ -29,6 +29,7 @@ from steps.clients.mysql.connection import Credentials, query, session
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.settings import Settings
 from steps.cluster import client
+from steps.cluster._backup_lock import backup_lock_holders
 from steps.cluster.client import Kube
 from steps.cluster.operator import mysqlbackup
 from steps.cluster.operator.accounts import names_in_secrets
@@ -423,7 +424,7 @@ def test_dump_that_blocks_a_runbook_is_killed_and_leaves_nothing(
         query(client, "LOCK TABLES shop.orders WRITE")  # The dump waits for this table while it has the instance lock.
         arguments = kube, bucket, settings, new_request(name)
         running = pool.submit(operator_backup.back_up, *arguments, uuid_of=str, parallel=1, protection=protection)
-        eventually(lambda: query(runbook, waiting), "the dump to start", 200)
+        eventually(lambda: backup_lock_holders(runbook) and query(runbook, waiting), "the dump to start", 200)
         query(runbook, "CREATE SCHEMA work")
         query(runbook, "DROP SCHEMA work")
         with pytest.raises(SnapshotLost, match="another runbook"):
