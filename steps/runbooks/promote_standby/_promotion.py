@@ -18,6 +18,7 @@ from steps.cluster._standby.fence import Primary, admitting_operator, control_pr
 from steps.cluster._standby.role import Phase, Role, change_role, role_of
 from steps.cluster._standby.status import Successor, new_standby_advice, status_of
 from steps.cluster.client import CLUSTERS
+from steps.cluster.locks.record import REAP_NOW
 from steps.cluster.policy.declared import with_declared
 from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.core.advice import manual, offer
@@ -84,8 +85,10 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
         archiving = [] if NO_ARCHIVE in self.options.accepted else ["start the cluster's own binlog archive"]
         losing = [f"lose {role.describe_skipped()}"] if role.skipped else []
         risks = [sentence(f"{seen}: {action}") for seen, action in status_of(self.resource).risks]
+        unlocking = [REAP_NOW] if self.lock_refusals() else []
         return replace(
             plan,
+            advice=[*unlocking, *plan.advice],
             actions=[*archiving, *plan.actions, *losing, opening],
             warnings=[*plan.warnings, *risks],
             seconds=self.options.wait_seconds + 3600,
