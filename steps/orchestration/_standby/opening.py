@@ -64,6 +64,8 @@ def resume_opened_events(kube: Kube, cluster: str) -> None:
 def disable_unrecorded_events(kube: Kube, cluster: str) -> None:
     """After a planned switch, set the events that were off at the source to DISABLED, so that their status is known."""
     role = role_of(kube.cluster(cluster))
+    if not role.fenced_at:
+        return
     with open_primary(kube, cluster) as primary:
         unknown = read_group_events(primary.topology, primary.credentials).unknown
         of_source = [each for each in unknown if each.altered <= role.fenced_at]
