@@ -26,9 +26,9 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from binlog_parts.slow_s3 import delayed
 
-from steps.backups._pruning.binlogs import prune_binlogs
 from steps.backups.binlogs.archive.bundles import BUNDLE_PIECES, is_bundle_key
 from steps.backups.binlogs.archive.layout import is_piece_key, piece_number
+from steps.backups.pruning.binlogs import prune_binlogs
 from steps.runbooks.archive_binlogs.bundler import Bundler
 from tests.help.backups.server import test_address, versity_bucket
 from tests.help.s3.pieces import GeneratedArchive

@@ -21,14 +21,14 @@ import click
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from steps.backups._mirror.status import MirrorStatus, save_status
 from steps.backups.binlogs.archive.bundles import BUNDLE_PIECES, bundle_key
 from steps.backups.binlogs.archive.documents import encode
+from steps.backups.mirror.status import MirrorStatus, save_status
 from steps.clients.s3.bucket import Bucket
 from steps.core.threads import start_daemon
-from steps.runbooks.mirror_backups import _following as following
-from steps.runbooks.mirror_backups._buckets import Sides
-from steps.runbooks.mirror_backups._mirror import Mirror, Policy
+from steps.runbooks.mirror_backups import following
+from steps.runbooks.mirror_backups.buckets import Sides
+from steps.runbooks.mirror_backups.mirror import Mirror, Policy
 from tests.help.s3.faults import Server, bucket_of, faulty_s3
 from tests.help.s3.pieces import GeneratedArchive
 

@@ -2,7 +2,7 @@
 
 from hera.workflows import Parameter, Step, Steps, WorkflowTemplate
 
-from steps.runbooks.create_standby._step import create_standby, plan_standby
+from steps.runbooks.create_standby.step import create_standby, plan_standby
 from steps.runbooks.deploy_cluster.step import deploy_cluster
 from steps.runbooks.restore.find_backup import find_backup
 from steps.runbooks.restore.step import restore

@@ -2,7 +2,7 @@
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.runbooks.demote_cluster._step import demote_cluster, demote_preflight
+from steps.runbooks.demote_cluster.step import demote_cluster, demote_preflight
 from workflows.building.approval import approval_of, call_preflight
 from workflows.building.containers import call, container
 from workflows.building.pack import runbook, workflow_parameters

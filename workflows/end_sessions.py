@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.runbooks.end_sessions._step import end_sessions, sessions_preflight
+from steps.runbooks.end_sessions.step import end_sessions, sessions_preflight
 from workflows.building.approval import approval_of, call_preflight
 from workflows.building.containers import call, container
 from workflows.building.pack import runbook, workflow_parameters

@@ -2,7 +2,7 @@
 
 from hera.workflows import WorkflowTemplate
 
-from steps.runbooks.follow_archive._step import follow_archive
+from steps.runbooks.follow_archive.step import follow_archive
 from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.runbooks.mirror_backups._step import mirror_backups
+from steps.runbooks.mirror_backups.step import mirror_backups
 from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING

@@ -2,7 +2,7 @@
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.runbooks.promote_standby._step import promote_preflight, promote_standby
+from steps.runbooks.promote_standby.step import promote_preflight, promote_standby
 from workflows.building.approval import approval_of, call_preflight
 from workflows.building.containers import call, container
 from workflows.building.pack import runbook, workflow_parameters

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.backups._mirror import location
+from steps.backups.mirror import location
 from steps.runbooks.recover_table.cleanup import recover_remove
 from steps.runbooks.recover_table.step import recover_preflight, recover_table
 from workflows.building.approval import approval_of, call_preflight

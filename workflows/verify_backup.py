@@ -5,15 +5,15 @@ from __future__ import annotations
 from hera.workflows import Artifact, Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import EnvVar
 
-from steps.backups._mirror import location
+from steps.backups.mirror import location
 from steps.backups.scratch.cluster import verify_remove, verify_scratch
 from steps.backups.scratch.records import ORDER
 from steps.runbooks.verify_backup.checks import verify_checks
 from steps.runbooks.verify_backup.objects import verify_objects
-from steps.runbooks.verify_backup.prepare import verify_prepare
 from steps.runbooks.verify_backup.replay import verify_replay
 from steps.runbooks.verify_backup.report import verify_late_report, verify_report
 from steps.runbooks.verify_backup.restore import verify_restore
+from steps.runbooks.verify_backup.step import verify_prepare
 from workflows.building.containers import REPORT_FOLDER, artifact_name, container
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING

@@ -14,8 +14,8 @@ from pathlib import Path
 from chaos_parts.platform import Platform
 from steps.core.polling import poll
 from tiphys.local.platform.record import Record
-from tiphys.local.process._pidfd import pidfd_open, pidfd_send_signal
 from tiphys.local.process.launch import main_process
+from tiphys.local.process.pidfd import pidfd_open, pidfd_send_signal
 from tiphys.local.process.processes import read_stat
 from tiphys.local.process.settings import PLATFORM_VARIABLE
 

@@ -37,10 +37,10 @@ from typing import Any, Literal, NoReturn
 import click
 
 from steps.core import advice
-from steps.core._caveats import take_caveats
-from steps.core._optional_reports import discard_unstorable_reports, without_report_command, without_reports
+from steps.core.caveats import take_caveats
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log, set_step
+from steps.core.optional_reports import discard_unstorable_reports, without_report_command, without_reports
 from steps.core.outputs import printable_outputs, report_unchanged, reporting_unchanged, write_next, write_outputs
 from steps.core.parameters import (
     CLUSTER_NAME,

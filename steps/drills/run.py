@@ -27,8 +27,8 @@ from steps.cluster.locks.hold import acquire_lock
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.outputs import report_unchanged
-from steps.drills._application import application_of
 from steps.drills.abort_limits import AbortLimits, KillSwitch, StopReason, last_acknowledged, recovery_timeout
+from steps.drills.application import application_of
 from steps.drills.faults.evidence import Evidence, Proof, Target
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.samples import GroupSnapshot, GroupViewAggregator
@@ -47,9 +47,9 @@ from steps.drills.target import (
     rollback_state,
 )
 from steps.drills.workload import http_clients
-from steps.drills.workload._backlog import describe_backlog
 from steps.drills.workload.app_endpoint import AppEndpoint
 from steps.drills.workload.attempts import STEADY_LIMIT_SECONDS, Attempt, Outcome, steady_since, unsteady
+from steps.drills.workload.backlog import describe_backlog
 from steps.drills.workload.clock import Clock, Heartbeat, short_switch_interval
 from steps.drills.workload.http_summary import as_attempts
 from steps.drills.workload.write_clients import Endpoint, WorkloadClients

@@ -18,7 +18,7 @@ from steps.cluster.waiting import ClusterSnapshot
 from steps.core.advice import manual
 from steps.core.report.text import join_names, sentence
 from steps.core.submission import submit
-from steps.migration._blocker import Blocker
+from steps.migration.blocker import Blocker
 from steps.migration.obstacle import FUNCTIONS, SERVER_VARIABLES, TIME_ZONE, Obstacle
 from steps.migration.provider import setting_obstacle
 from steps.migration.source import Schemas

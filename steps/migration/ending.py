@@ -23,10 +23,10 @@ from steps.cluster.topology import Topology, read_topology, server_addresses
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.report.text import join_names
-from steps.migration._table_locks import locking_sessions
 from steps.migration.accounts import pairs, set_locked
 from steps.migration.channel import exclusive, open_channel
 from steps.migration.source import SourceServer
+from steps.migration.table_locks import locking_sessions
 
 FREEZE_SECONDS = 3
 """Timeout for the source's running statements. New writes wait during this time."""

@@ -15,8 +15,8 @@ from steps.core.errors import BadParameters
 from steps.core.parameters import Text
 from steps.core.report.text import join_names
 from steps.core.submission import submit
-from steps.migration._blocker import Blocker
 from steps.migration.accounts import Account, Accounts
+from steps.migration.blocker import Blocker
 from steps.migration.obstacle import LOGINS, Obstacle
 
 HOST_MAP = Text("pairs such as localhost=%, separated by commas", "A-Za-z0-9_$.%:/@=, -", 4000)

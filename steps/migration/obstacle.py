@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from steps.cluster.waiting import ClusterSnapshot
 from steps.core.advice import Advice
-from steps.migration._blocker import ON_SOURCE, Blocker, split_blockers
+from steps.migration.blocker import ON_SOURCE, Blocker, split_blockers
 
 FUNCTIONS = "functions"
 LOGINS = "logins"

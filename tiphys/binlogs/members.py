@@ -18,8 +18,8 @@ from steps.cluster.resource import Cluster as InnoDBCluster
 from steps.cluster.topology import query_view
 from steps.core.errors import StepError
 from steps.core.timestamps import EPOCH
-from tiphys.clients._mysql_login import root_login
 from tiphys.clients.cluster import Cluster
+from tiphys.clients.mysql_login import root_login
 from tiphys.clients.port_forward import LOOPBACK, forward
 from tiphys.errors import Forbidden, ToolError
 

@@ -10,7 +10,7 @@ from functools import cached_property
 
 import click
 
-from steps.backups._mirror.location import Location
+from steps.backups.mirror.location import Location
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
@@ -28,8 +28,8 @@ from tiphys.binlogs.row_search import LayoutFinder, RowSearch
 from tiphys.binlogs.summary import Summary, summarize
 from tiphys.binlogs.table_layout import Layout
 from tiphys.binlogs.window import Window
-from tiphys.clients._location import open_location
 from tiphys.clients.cluster import Cluster, safe
+from tiphys.clients.location import open_location
 from tiphys.clients.s3 import bucket_of
 from tiphys.errors import ToolError
 

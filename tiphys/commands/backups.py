@@ -10,18 +10,18 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from tiphys.clients.cluster import Cluster
-from tiphys.commands._location import location_options
+from tiphys.commands.location import location_options
 from tiphys.commands.runs import cluster_options
 from tiphys.doctor.findings import terminal_width
 from tiphys.errors import NotFound, ToolError
-from tiphys.runs._wrapping import fitted
+from tiphys.runs.labelled_lines import fitted
 from tiphys.runs.printed import submit_command
 
 if TYPE_CHECKING:
-    from steps.backups._mirror.location import Location
     from steps.backups.binlogs.archive.spans import Span
     from steps.backups.catalog.listing import Backup, Catalog
     from steps.backups.catalog.retention import Decision
+    from steps.backups.mirror.location import Location
     from steps.clients.s3.bucket import Bucket
 
 _output = click.option(
@@ -59,7 +59,7 @@ def list_backups(
     """List all backups, newest first, including unfinished ones."""
     from steps.backups.catalog.listing import BACKUP_NAME, read_catalog
     from tiphys.binlogs.status import span_text, span_values
-    from tiphys.clients._location import location_of, open_location
+    from tiphys.clients.location import location_of, open_location
     from tiphys.runs.backups import (
         COLUMNS,
         backup_rows,
@@ -158,7 +158,7 @@ def show_backup(
     from steps.backups.catalog.manifest import MANIFEST, Manifest
     from steps.backups.dump_format.layout import backup_prefix
     from tiphys.binlogs.status import span_text, span_values
-    from tiphys.clients._location import location_of, open_location
+    from tiphys.clients.location import location_of, open_location
     from tiphys.runs.backups import page, values_of
 
     location = location_of(cluster, from_bucket, from_namespace)

@@ -15,13 +15,13 @@ from steps.core.report.text import counted
 from tiphys.binlogs.text import wrap
 from tiphys.binlogs.window import DEFAULT_WINDOW, parse_window
 from tiphys.clients.cluster import Cluster
-from tiphys.commands._location import location_options
 from tiphys.commands.backups import endpoint_option
+from tiphys.commands.location import location_options
 from tiphys.commands.runs import cluster_options
 from tiphys.errors import ToolError
 
 if TYPE_CHECKING:
-    from steps.backups._mirror.location import Location
+    from steps.backups.mirror.location import Location
     from tiphys.binlogs.remedies import Remedy
     from tiphys.binlogs.row_search import RowSearch
     from tiphys.binlogs.summary import Change, Summary
@@ -135,7 +135,7 @@ def list_transactions(
     from tiphys.binlogs.remedies import Remedy, archive_note, remedies, shell_word, submit_words
     from tiphys.binlogs.shortlist import Shortlist
     from tiphys.binlogs.sources import open_sources
-    from tiphys.clients._location import location_of
+    from tiphys.clients.location import location_of
 
     if (keys or columns or only_gtids) and not tables:
         option = "--key" if keys else "--column" if columns else "--gtids"
@@ -236,7 +236,7 @@ def show_transaction(
     from tiphys.binlogs.remedies import archive_note, remedies
     from tiphys.binlogs.showing import show_document, show_lines
     from tiphys.binlogs.sources import open_sources
-    from tiphys.clients._location import location_of
+    from tiphys.clients.location import location_of
 
     try:
         gtids = parse_gtids("GTID", gtid)
@@ -294,7 +294,7 @@ def show_status(
     from steps.backups.catalog.listing import read_catalog
     from tiphys.binlogs.reading import HOW_TO_ARCHIVE, archived_clusters, no_archive, read_extents
     from tiphys.binlogs.status import as_stored, history_lines, history_values
-    from tiphys.clients._location import location_of, open_location
+    from tiphys.clients.location import location_of, open_location
 
     location = location_of(cluster, from_bucket, from_namespace)
     with open_location(cluster, location, endpoint) as bucket:
@@ -343,7 +343,7 @@ def export_files(
     they contain row values and password hashes. Damaged files are skipped, and the exit code is then 1.
     """
     from tiphys.binlogs.reading import ArchiveReader
-    from tiphys.clients._location import location_of, open_location
+    from tiphys.clients.location import location_of, open_location
 
     location = location_of(cluster, from_bucket, from_namespace)
     with open_location(cluster, location, endpoint) as bucket:

@@ -8,7 +8,6 @@ from dataclasses import replace
 from steps.clients.kube.api import Object
 from tiphys.clients.objects import Kube
 from tiphys.doctor import (
-    _check_mirrors,
     argo_config,
     check_alerts,
     check_argo,
@@ -17,6 +16,7 @@ from tiphys.doctor import (
     check_controllers,
     check_events,
     check_images,
+    check_mirrors,
     check_overlays,
     check_rights,
     check_s3,
@@ -78,4 +78,4 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
     yield from check_images.check(kube, objects)
     yield check_s3.check(kube, s3)
     yield from check_backup_key.check(kube)
-    yield from _check_mirrors.check(kube)
+    yield from check_mirrors.check(kube)

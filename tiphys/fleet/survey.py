@@ -8,8 +8,8 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from steps.backups._mirror.checks import declared_name, judge_mirrors
-from steps.backups._mirror.status import MirrorStatus, mirrored_clusters, read_statuses
+from steps.backups.mirror.checks import declared_name, judge_mirrors
+from steps.backups.mirror.status import MirrorStatus, mirrored_clusters, read_statuses
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.cluster._standby.role import role_of

@@ -8,11 +8,11 @@ from datetime import datetime
 from textwrap import wrap
 from typing import Any
 
-from steps.backups._pruning.candidates import candidates_of
 from steps.backups.catalog.listing import Backup, Catalog, UnfinishedBackup, Verification
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.catalog.retention import Decision, decide
 from steps.backups.physical.stored import Recording
+from steps.backups.pruning.candidates import candidates_of
 from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectUnreadable

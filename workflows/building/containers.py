@@ -28,7 +28,8 @@ from steps.backups import encryption
 from steps.backups.physical.seeding import access
 from steps.clients.mysql.tls import SETTING, VARIABLE
 from steps.clients.s3 import settings as s3_settings
-from steps.core import _optional_reports, template_version
+from steps.core import optional_reports as _optional_reports
+from steps.core import template_version
 from steps.core.declare import INPUTS, StepCommand
 from steps.core.outputs import OUTPUTS, UNCHANGED
 from workflows.building import sizes

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from steps.backups.catalog._model import Backup, Catalog
 from steps.backups.catalog.manifest import MANIFEST
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.verifications import FAIL, PASS
 from steps.backups.dump_format.layout import backup_prefix
 from steps.clients.s3.bucket import Bucket

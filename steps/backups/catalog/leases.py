@@ -20,9 +20,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from datetime import datetime, timedelta
 
-from steps.clients.s3._refusals import WRITE_REFUSALS, ReadOnlyBucket, optional_write
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_objects
+from steps.clients.s3.refusals import WRITE_REFUSALS, ReadOnlyBucket, optional_write
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 

@@ -10,8 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import Any
 
-from steps.backups.catalog import _data_time
-from steps.backups.catalog._model import Backup, Catalog, UnfinishedBackup
+from steps.backups.catalog import data_time
 from steps.backups.catalog.bases import with_base_problems
 from steps.backups.catalog.json_head import head_of
 from steps.backups.catalog.manifest import (
@@ -24,6 +23,7 @@ from steps.backups.catalog.manifest import (
     is_physical_manifest,
 )
 from steps.backups.catalog.missing_files import from_first_intact
+from steps.backups.catalog.model import Backup, Catalog, UnfinishedBackup
 from steps.backups.catalog.origin import (
     BACKUP_NAME,
     NAMESPACE_FIELD,
@@ -247,7 +247,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             server=str(document.get("server") or ""),
             is_base=bool(document.get("baseReason")),
             base=BaseReference.of(document),
-            complete_until=_data_time.parse_complete_until(document),
+            complete_until=data_time.parse_complete_until(document),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise InvalidDump(f"{MANIFEST} is damaged: {type(error).__name__} {error}") from error

@@ -10,7 +10,7 @@ from datetime import datetime
 from functools import cached_property
 from typing import Any
 
-from steps.backups.catalog import _data_time
+from steps.backups.catalog import data_time as _data_time
 from steps.backups.dump_format.layout import InvalidDump, chunks_by_base, dumps, is_whole, loads
 from steps.backups.dump_format.source_settings import SourceSettings
 from steps.core.errors import Refused

@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import Any, NamedTuple
 
-from steps.backups.dump_format._json_outline import outline_sql
 from steps.backups.dump_format.columns import Column, as_text
+from steps.backups.dump_format.json_outline import outline_sql
 from steps.backups.dump_format.json_types import CODES, json_columns
 from steps.backups.dump_format.key_ranges import KeyRange, Value, can_split_by, parse_value, value_sql
 from steps.backups.dump_format.row_reader import TableSource

@@ -10,7 +10,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from steps.backups.catalog._data_time import Freshness
+from steps.backups.catalog.data_time import Freshness
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.catalog.origin import origin_fields

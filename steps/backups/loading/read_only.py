@@ -7,8 +7,8 @@ from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 
 from steps.backups.dump_format.metadata import RestorePlan
-from steps.clients.mysql._schemas import READ_ONLY_SCHEMAS
 from steps.clients.mysql.connection import Connection, query, quoted
+from steps.clients.mysql.schemas import READ_ONLY_SCHEMAS
 
 _IN_DUMP = re.compile(r"^CREATE DATABASE .* /\* READ ONLY = 1 \*/;$", re.MULTILINE)
 

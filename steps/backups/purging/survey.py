@@ -11,8 +11,8 @@ from steps.backups.purging.plan import CLUSTER_SET, UNREACHABLE, LogFile, Member
 from steps.backups.purging.volume import Listing, LogVolume
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
-from steps.clients.s3._time_limits import short_time_limits
 from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster.client import Kube
 from steps.cluster.cluster_set import ClusterSet, read_cluster_set
 from steps.cluster.operator.replicas import expected_addresses

@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
-from steps.backups._mirror.location import Location
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.archive.history_choice import NothingToReplay, check_unambiguous
 from steps.backups.binlogs.archive.incomplete import lenient_archives_of
@@ -20,6 +19,7 @@ from steps.backups.catalog.foreign_dumps import is_foreign
 from steps.backups.catalog.listing import Backup, Catalog, find_backup, read_catalog
 from steps.backups.catalog.missing_files import from_first_intact, has_all_files
 from steps.backups.encryption import Keyring
+from steps.backups.mirror.location import Location
 from steps.backups.recovery.last_reachable import last_reachable_advice
 from steps.backups.recovery.partial_backups import log_choice
 from steps.backups.recovery.source_cluster import check_not_forked, find_source, warn_if_stale

@@ -11,8 +11,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
-from steps.backups._mirror.location import Location
 from steps.backups.catalog.manifest import PHYSICAL
+from steps.backups.mirror.location import Location
 from steps.core.errors import BadParameters
 
 SCHEMA = 1

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from steps.clients.mysql._reserved import wait_for_reserved
+from steps.clients.mysql.reserved import wait_for_reserved
 from steps.clients.mysql.tls import NOT_VERIFIED, SETTING, Trust, is_required
 from steps.core.errors import Refused, StepError, Temporary
 

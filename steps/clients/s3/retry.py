@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from http import HTTPStatus
 from typing import TypeVar
 
-from steps.clients.s3._time_limits import time_limits
+from steps.clients.s3.time_limits import time_limits
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 

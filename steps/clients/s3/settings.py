@@ -22,8 +22,8 @@ from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 from steps.clients.loopback import is_loopback
-from steps.clients.s3._time_limits import time_limits
 from steps.clients.s3.prefix import parse_prefix
+from steps.clients.s3.time_limits import time_limits
 from steps.core.errors import BadParameters
 
 SECRET, CONFIG_MAP = "tiphys-s3", "tiphys-settings"

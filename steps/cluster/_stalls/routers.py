@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready, is_terminating, name_of
-from steps.clients.mysql._reserved import is_too_many_connections
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, session
+from steps.clients.mysql.reserved import is_too_many_connections
 from steps.cluster._activity.model import MemberActivity
 from steps.cluster._stalls.cures import Cures
 from steps.cluster.client import Kube

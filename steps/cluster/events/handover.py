@@ -12,8 +12,8 @@ from concurrent.futures import wait
 from contextlib import contextmanager, nullcontext, suppress
 
 from steps.clients.kube.retry import retry_temporary
-from steps.clients.mysql._schemas import READ_ONLY_SCHEMAS
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, refuses_statement, session
+from steps.clients.mysql.schemas import READ_ONLY_SCHEMAS
 from steps.cluster._standby.role import role_of
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.events.status import Event, GroupEvents, read_group_events, set_status

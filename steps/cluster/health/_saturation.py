@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.clients.mysql._reserved import is_too_many_connections
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.reserved import is_too_many_connections
 from steps.cluster.health.finding import CRITICAL, Finding
 from steps.cluster.operator.accounts import sql_command
 from steps.cluster.topology import Topology

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from datetime import UTC, datetime
 
-from steps.clients.mysql._reserved import is_too_many_connections
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.reserved import is_too_many_connections
 from steps.cluster.config.native_password import native_password_setting
 from steps.cluster.health.prepared_xa import read_long_prepared
 from steps.cluster.health.servers import Server

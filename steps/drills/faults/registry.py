@@ -7,7 +7,6 @@ using the state in the cluster lock.
 from __future__ import annotations
 
 from steps.cluster.topology import Topology
-from steps.drills.faults._switchover import choose_successor, switch_over
 from steps.drills.faults.evidence import (
     Evidence,
     Proof,
@@ -23,6 +22,7 @@ from steps.drills.faults.freeze import Freeze
 from steps.drills.faults.outage import FullOutage, QuorumLoss
 from steps.drills.faults.partition import Partition
 from steps.drills.faults.router_kill import RouterKill
+from steps.drills.faults.switchover import choose_successor, switch_over
 
 
 class Switchover(Fault):

@@ -15,12 +15,12 @@ from steps.drills.report.result import Result
 from steps.drills.report.slowness import milliseconds
 from steps.drills.report.timeline import NEVER_LOST
 from steps.drills.sampler import MEMBER_SECONDS, POD_SECONDS
-from steps.drills.workload._pace import SLOW_INTERVAL_SECONDS, slow_spacing
 from steps.drills.workload.clock import STALL_SECONDS
 from steps.drills.workload.downtime import OUTAGE_SECONDS
 from steps.drills.workload.http_clients import ANSWER_SECONDS as APP_SECONDS
 from steps.drills.workload.http_clients import INTERVAL_SECONDS
 from steps.drills.workload.http_summary import HttpAvailability
+from steps.drills.workload.pace import SLOW_INTERVAL_SECONDS, slow_spacing
 from steps.drills.workload.write_clients import ANSWER_SECONDS, CONNECT_SECONDS
 
 SPANS = {"before": "before the fault", "during": "from the fault until recovery", "after": "after recovery"}

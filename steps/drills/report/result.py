@@ -13,15 +13,15 @@ from steps.core.report.reading import read_report
 from steps.drills.faults.evidence import new_primary_writable
 from steps.drills.faults.samples import GroupSnapshot
 from steps.drills.measurement import Measurement
-from steps.drills.report._catching_up import catch_up_advice
 from steps.drills.report.advice import Advice, advise
+from steps.drills.report.catching_up import catch_up_advice
 from steps.drills.report.slowness import DegradedPeriod, degraded_periods
 from steps.drills.report.timeline import Band, Timeline, bands, timeline
 from steps.drills.report.verdict import Verdict, judge
 from steps.drills.workload import http_summary as application
-from steps.drills.workload._pace import Period, merged, slow_spacing
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.downtime import Downtime, downtime
+from steps.drills.workload.pace import Period, merged, slow_spacing
 from steps.drills.workload.verification import Verification
 from steps.drills.workload.write_clients import ClientRecord
 

@@ -22,7 +22,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from steps.drills.workload._pace import Period
+from steps.drills.workload.pace import Period
 
 OUTAGE_SECONDS = 0.5
 """Shortest interruption that counts as an outage. Shorter ones appear only in the latency chart.

@@ -20,8 +20,8 @@ from steps.core.errors import BadParameters, Temporary
 from steps.core.log import log
 from steps.core.polling import poll
 from steps.core.threads import map_in_threads
-from steps.drills.workload._backlog import describe_backlog
 from steps.drills.workload.attempts import Outcome
+from steps.drills.workload.backlog import describe_backlog
 from steps.drills.workload.write_clients import ClientHistory
 
 CATCH_UP_SECONDS = 60

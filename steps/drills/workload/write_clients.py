@@ -27,9 +27,9 @@ from mysql.connector.errors import ReadTimeoutError
 
 from steps.clients.mysql.connection import Connection, Credentials, connect, query
 from steps.cluster.join_guard import AS_PRIMARY
-from steps.drills.workload._pace import SLOW_INTERVAL_SECONDS, Period, merged, next_turn
 from steps.drills.workload.attempts import Attempt, Outcome, outcome_of_error
 from steps.drills.workload.clock import Clock
+from steps.drills.workload.pace import SLOW_INTERVAL_SECONDS, Period, merged, next_turn
 
 CONNECT_SECONDS = 1
 """Timeout for each phase of opening a connection."""

@@ -20,9 +20,9 @@ from steps.cluster.repair.survey import Surveyor
 from steps.cluster.waiting import ClusterSnapshot, read_cluster
 from steps.core.advice import Advice
 from steps.orchestration.diagnosis import causes, group
-from steps.orchestration.diagnosis._sessions import read_session_causes
 from steps.orchestration.diagnosis.deleted import recreated_cluster, unfinished_deletion
 from steps.orchestration.diagnosis.resources import read_resources
+from steps.orchestration.diagnosis.sessions import read_session_causes
 
 _CONSEQUENCES = (
     *("quorum", "primary", "members", "pods", "writes", "reads", "routers", "operator", "servers"),

@@ -53,8 +53,8 @@ from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 from steps.core.runbook import Declaration, declarations
 from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.orchestration.auto_repair.permission import automatic_refusals, is_automatic
-from steps.orchestration.frame._result import complete_summary
-from steps.orchestration.frame._signatures import found_is_optional
+from steps.orchestration.frame.result import complete_summary
+from steps.orchestration.frame.signatures import found_is_optional
 from steps.orchestration.rollback.custom import with_rollback_mark
 
 Options = TypeVar("Options", bound=TargetOptions)

@@ -22,8 +22,8 @@ from steps.drills.workload.measure import (
     endpoint_to_watch,
 )
 from steps.drills.workload.verification import clear_unless_diverged
-from steps.orchestration.frame._signatures import found_is_optional
 from steps.orchestration.frame.change import Change, Found, Options, Outputs, Plan
+from steps.orchestration.frame.signatures import found_is_optional
 from steps.orchestration.measured import ROUTERS, SWITCH, MeasuredRun
 
 if TYPE_CHECKING:

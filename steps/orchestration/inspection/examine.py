@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass, replace
 
-from steps.backups._mirror.checks import check_mirrors
 from steps.backups.catalog.listing import Catalog
+from steps.backups.mirror.checks import check_mirrors
 from steps.backups.status.backups import backup_status
 from steps.backups.status.binlog_checks import read_archiving
 from steps.backups.status.last_run import check_last_backup

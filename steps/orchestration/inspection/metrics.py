@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING
 from steps.cluster.health.servers import answering
-from steps.orchestration.inspection._session_values import session_values
 from steps.orchestration.inspection.examine import CheckedCluster
+from steps.orchestration.inspection.session_values import session_values
 
 LEVELS = {OK: 0, WARNING: 1, CRITICAL: 2}
 """Numeric value of each health level."""

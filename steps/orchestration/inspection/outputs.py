@@ -21,10 +21,10 @@ from steps.core.errors import FoundCritical, FoundWarning, StepError
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.orchestration.inspection import metrics, report, triggers
-from steps.orchestration.inspection._session_values import NOT_READ, session_values
 from steps.orchestration.inspection.examine import CheckedCluster
 from steps.orchestration.inspection.metrics import LEVELS
 from steps.orchestration.inspection.report import Missing
+from steps.orchestration.inspection.session_values import NOT_READ, session_values
 
 JSON, HTML, XML, PROMETHEUS = "report.json", "report.html", "report.xml", "metrics.prom"
 NEVER = "never"

@@ -12,7 +12,7 @@ from steps.cluster.policy.declaration import JOIN_GUARD
 from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 from steps.core.errors import StepError
 from steps.core.log import log
-from steps.orchestration.schedules._mirrors import select_mirrors
+from steps.orchestration.schedules.mirrors import select_mirrors
 from steps.orchestration.schedules.start import select_clusters
 
 SCHEDULE = "schedule-binlogs"

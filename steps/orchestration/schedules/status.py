@@ -28,8 +28,8 @@ from steps.core.parameters import describe
 from steps.core.registry import steps_of
 from steps.core.report.text import sentence
 from steps.orchestration.schedules import start
-from steps.orchestration.schedules._missed import missed_run
 from steps.orchestration.schedules.idle import SCHEDULE
+from steps.orchestration.schedules.missed import missed_run
 
 CHECK = "schedules"
 REAP = "reap"

@@ -15,7 +15,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.kube.workflows import suspended_nodes
-from steps.clients.s3._time_limits import short_time_limits
+from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster import client
 from steps.cluster.health.finding import CRITICAL
 from steps.cluster.health.outage import OVERDUE_MINUTES

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from importlib.metadata import version
 from typing import Any
 
-from steps.backups.catalog._data_time import Freshness
+from steps.backups.catalog.data_time import Freshness
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
 from steps.backups.catalog.manifest import PHYSICAL, Manifest
 from steps.backups.catalog.origin import origin_fields
@@ -35,8 +35,8 @@ from steps.core import polling
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import Progress, log
 from steps.core.rate_limit import RateLimiter
-from steps.runbooks.backup._catch_up import CatchUp
 from steps.runbooks.backup.base_choice import BaseChoice
+from steps.runbooks.backup.catch_up import CatchUp
 
 CHECK_SECONDS = 1.0
 _DENIED = 1227

@@ -57,9 +57,9 @@ from steps.core.rate_limit import RateLimiter
 from steps.core.report.text import join_names
 from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
-from steps.runbooks.backup._base_member import least_likely_primary
-from steps.runbooks.backup._catch_up import CatchUp
 from steps.runbooks.backup.base_choice import BASE_AGE_DAYS, BaseChoice, BaseFinder, describe_choice
+from steps.runbooks.backup.base_member import least_likely_primary
+from steps.runbooks.backup.catch_up import CatchUp
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.physical import PhysicalOptions, require_key, write_physical_backup
 

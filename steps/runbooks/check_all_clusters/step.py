@@ -5,11 +5,11 @@ from __future__ import annotations
 import os
 import time
 
-from steps.backups._mirror.checks import check_mirrors
+from steps.backups.mirror.checks import check_mirrors
 from steps.backups.status.backups import BackupStatus, backup_status, read_backups
 from steps.backups.status.max_age import read_backup_limit
 from steps.clients.kube.workflows import is_over
-from steps.clients.s3._time_limits import short_time_limits
+from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.health.declared import judge_missing
@@ -29,8 +29,8 @@ from steps.orchestration.incidents.new_primary import notice_new_primary
 from steps.orchestration.inspection import triggers
 from steps.orchestration.inspection.examine import examine
 from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, log_finding, log_findings, write_reports
-from steps.orchestration.schedules._mirrors import with_mirror
-from steps.runbooks.check_all_clusters._planned_restart import allow_for_planned_restart
+from steps.orchestration.schedules.mirrors import with_mirror
+from steps.runbooks.check_all_clusters.planned_restart import allow_for_planned_restart
 
 
 @step("check-all-clusters")

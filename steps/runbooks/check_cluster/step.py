@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import click
 
-from steps.backups._mirror.checks import check_mirrors
+from steps.backups.mirror.checks import check_mirrors
 from steps.backups.status.backups import catalog_or_error, read_backups
-from steps.clients.s3._time_limits import short_time_limits
+from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster import client
 from steps.cluster.client import Kube
 from steps.cluster.health.declared import suggest_protection
@@ -18,7 +18,7 @@ from steps.core.log import log
 from steps.orchestration.diagnosis.deleted import deleted_cluster
 from steps.orchestration.inspection.examine import CheckedCluster, examine
 from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, log_finding, log_findings, write_reports
-from steps.orchestration.schedules._mirrors import absent_cluster
+from steps.orchestration.schedules.mirrors import absent_cluster
 
 
 @step("check-cluster")

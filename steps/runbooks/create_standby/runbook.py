@@ -12,11 +12,11 @@ RUNBOOK = Declaration(
 
 STEPS = {
     "plan-standby": (
-        "steps.runbooks.create_standby._step:plan_standby",
+        "steps.runbooks.create_standby.step:plan_standby",
         "Choose a standby's backup and history.",
     ),
     "create-standby": (
-        "steps.runbooks.create_standby._step:create_standby",
+        "steps.runbooks.create_standby.step:create_standby",
         "Fence a cluster, and start its follower.",
     ),
 }

@@ -32,10 +32,9 @@ from steps.core.polling import poll
 from steps.core.report.text import wrapped
 from steps.core.termination import fail_on_sigterm
 from steps.core.threads import map_in_threads
-from steps.migration._blocker import Blocker, split_blockers
-from steps.migration._table_locks import locking_sessions, wait_for_table_locks
 from steps.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
 from steps.migration.behavior import Behavior
+from steps.migration.blocker import Blocker, split_blockers
 from steps.migration.channel import Channel, open_channel
 from steps.migration.definitions import differences_of
 from steps.migration.ending import freeze, open_cluster, settle
@@ -44,6 +43,7 @@ from steps.migration.obstacle import FUNCTIONS, LOGINS, SERVER_VARIABLES, TIME_Z
 from steps.migration.other_writers import can_freeze, exempt_obstacles, find_other_writers
 from steps.migration.source import COUNTER, Schemas, SourceServer, read_position
 from steps.migration.table_cures import unfit_table
+from steps.migration.table_locks import locking_sessions, wait_for_table_locks
 from steps.orchestration.frame.change import Change, Decision, Plan
 from steps.runbooks.cut_over import writes
 from steps.runbooks.cut_over.comparison import Comparison, is_untouched

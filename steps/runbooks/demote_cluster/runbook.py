@@ -6,7 +6,7 @@ RUNBOOK = Declaration(
     name="demote-cluster",
     limited=False,  # A promotion in the same namespace may be waiting for it.
     changes=("data", "settings"),
-    rollback="steps.orchestration._standby.opening:settle",
+    rollback="steps.orchestration.standby.opening:settle",
     dry_run=PREFLIGHT,
     approval=True,
     cluster_lock=True,
@@ -14,6 +14,6 @@ RUNBOOK = Declaration(
 )
 
 STEPS = {
-    "demote-preflight": ("steps.runbooks.demote_cluster._step:demote_preflight", "Check that a cluster can be fenced."),
-    "demote-cluster": ("steps.runbooks.demote_cluster._step:demote_cluster", "Hand a cluster's writes to its standby."),
+    "demote-preflight": ("steps.runbooks.demote_cluster.step:demote_preflight", "Check that a cluster can be fenced."),
+    "demote-cluster": ("steps.runbooks.demote_cluster.step:demote_cluster", "Hand a cluster's writes to its standby."),
 }

@@ -16,8 +16,8 @@ from steps.backups.dump_format.source import S3Source, read_all
 from steps.backups.like import sized_like
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
-from steps.clients.s3._time_limits import short_time_limits
 from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster.client import Kube
 from steps.cluster.operator.old_volumes import earlier_claims, servers_for
 from steps.cluster.policy.declaration import DRILLS, ENVIRONMENT, JOIN_GUARD

@@ -15,6 +15,6 @@ RUNBOOK = Declaration(
 )
 
 STEPS = {
-    "sessions-preflight": ("steps.runbooks.end_sessions._step:sessions_preflight", "Plan the end of sessions."),
-    "end-sessions": ("steps.runbooks.end_sessions._step:end_sessions", "End the sessions that stall a cluster."),
+    "sessions-preflight": ("steps.runbooks.end_sessions.step:sessions_preflight", "Plan the end of sessions."),
+    "end-sessions": ("steps.runbooks.end_sessions.step:end_sessions", "End the sessions that stall a cluster."),
 }

@@ -18,9 +18,9 @@ from steps.core.declare import option_field, parameter, step
 from steps.core.log import log
 from steps.core.termination import stop_on_sigterm
 from steps.drills import options as drill_options
-from steps.drills._application import application_of
-from steps.drills.faults._switchover import session_warnings
+from steps.drills.application import application_of
 from steps.drills.faults.registry import get_fault
+from steps.drills.faults.switchover import session_warnings
 from steps.drills.guards import describe_plan, read_facts, require_safe
 from steps.drills.measurement import MeasureOutputs, save_outputs
 from steps.drills.run import reporting_refusal, run_drill

@@ -12,5 +12,5 @@ RUNBOOK = Declaration(
 )
 
 STEPS = {
-    "follow-archive": ("steps.runbooks.follow_archive._step:follow_archive", "Apply a source's archive to its standby.")
+    "follow-archive": ("steps.runbooks.follow_archive.step:follow_archive", "Apply a source's archive to its standby.")
 }

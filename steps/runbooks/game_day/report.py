@@ -21,8 +21,8 @@ from steps.drills.report.step import LateReportOutputs, read_verdict
 from steps.runbooks.game_day import drill_runs, history, junit, page, state
 from steps.runbooks.game_day.options import ReportOptions
 from steps.runbooks.game_day.result import GameDayOptions, Result, evaluate, records_of, to_json
-from steps.runbooks.game_day.run import finalize
 from steps.runbooks.game_day.state import State
+from steps.runbooks.game_day.step import finalize
 
 
 @dataclass(frozen=True)

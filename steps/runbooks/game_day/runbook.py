@@ -31,6 +31,6 @@ STEPS = {
         "steps.runbooks.game_day.report:game_day_report",
         "Compute a game day's verdict and write its report.",
     ),
-    "game-day-run": ("steps.runbooks.game_day.run:game_day_run", "Run several drills in sequence."),
-    "game-day-stop": ("steps.runbooks.game_day.run:game_day_stop", "Stop a game day's running drills."),
+    "game-day-run": ("steps.runbooks.game_day.step:game_day_run", "Run several drills in sequence."),
+    "game-day-stop": ("steps.runbooks.game_day.step:game_day_stop", "Stop a game day's running drills."),
 }

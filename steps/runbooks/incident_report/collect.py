@@ -9,8 +9,8 @@ from functools import partial
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
-from steps.clients.mysql._reserved import is_too_many_connections
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.reserved import is_too_many_connections
 from steps.clients.mysql.tls import SETTING
 from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.health._saturation import is_full

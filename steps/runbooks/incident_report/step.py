@@ -27,12 +27,12 @@ from steps.core.parameters import NAMESPACE_NAME, Text
 from steps.core.parameters.spelling import duration_seconds
 from steps.orchestration.diagnosis.diagnose import Diagnosis
 from steps.runbooks.incident_report import present, report
-from steps.runbooks.incident_report._stalls import with_stall
 from steps.runbooks.incident_report.cause import Cause, diagnose
 from steps.runbooks.incident_report.collect import OPERATOR, Collector
 from steps.runbooks.incident_report.evidence import Evidence
 from steps.runbooks.incident_report.redact import Redactor, inline_secrets
 from steps.runbooks.incident_report.signs import Kind
+from steps.runbooks.incident_report.stalls import with_stall
 
 HTML, JSON, ARCHIVE = "report.html", "report.json", "report.tar.gz"
 PERIOD = Text("a duration such as 30m or 12h", "0-9smhd", 12, first="1-9", last="smhd", form="duration")

@@ -20,10 +20,10 @@ from steps.clients.mysql.tokens import tokenize
 from steps.cluster.client import Kube
 from steps.core.errors import StepError
 from steps.core.report.text import counted, join_names
-from steps.migration._rehearsal import dump_definitions, imitate_cluster, load_definitions, scratch_server
 from steps.migration.accounts import Accounts, rejected_accounts
 from steps.migration.definitions import differences_of
 from steps.migration.obstacle import Obstacle
+from steps.migration.rehearsal import dump_definitions, imitate_cluster, load_definitions, scratch_server
 from steps.migration.source import Schemas, SourceServer, repeat_after_ddl
 
 NOT_REHEARSED = "Whether the cluster accepts each table, view, stored program and account was not checked"

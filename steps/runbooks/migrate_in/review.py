@@ -13,9 +13,9 @@ from steps.cluster.waiting import ClusterSnapshot
 from steps.core.advice import Advice, Risk
 from steps.core.report.text import join_names
 from steps.core.submission import submit
-from steps.migration._blocker import split_blockers
 from steps.migration.accounts import Accounts
 from steps.migration.behavior import Behavior
+from steps.migration.blocker import split_blockers
 from steps.migration.logins import _login_blockers
 from steps.migration.obstacle import Obstacle
 from steps.migration.other_writers import exempt_obstacles, find_other_writers

@@ -5,16 +5,16 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from steps.backups._pruning.binlogs import TOMBSTONE
 from steps.backups.binlogs.archive.bundles import BUNDLE_PIECES, Fetched, bundle_key, bundle_starts, write_bundle
 from steps.backups.binlogs.archive.documents import DamagedArchive, Piece
 from steps.backups.binlogs.archive.layout import HISTORY, START, STATUS, Archive, Extent, read_archive
+from steps.backups.pruning.binlogs import TOMBSTONE
 from steps.backups.status.stored_pieces import PieceListing, by_folder
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.parallel import map_ahead
 from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable
-from steps.runbooks.mirror_backups._buckets import DamagedSource, Sides
-from steps.runbooks.mirror_backups._history import PIECES_AHEAD, HistoryCopy, original_id
+from steps.runbooks.mirror_backups.buckets import DamagedSource, Sides
+from steps.runbooks.mirror_backups.history import PIECES_AHEAD, HistoryCopy, original_id
 
 
 def open_copy(sides: Sides, folder: str) -> Extent | None:

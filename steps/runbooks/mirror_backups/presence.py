@@ -9,8 +9,6 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from steps.backups._mirror.status import MirrorStatus
-from steps.backups._pruning.binlogs import TOMBSTONE, PrunedHistory
 from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive, Piece
 from steps.backups.binlogs.archive.incomplete import LenientArchive
 from steps.backups.binlogs.archive.layout import HISTORY, Extent
@@ -18,6 +16,8 @@ from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.catalog.listing import FAIL, Backup
 from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.mirror.status import MirrorStatus
+from steps.backups.pruning.binlogs import TOMBSTONE, PrunedHistory
 from steps.backups.status.stored_pieces import (
     FOLDER_PIECES,
     LostPieces,
@@ -29,9 +29,9 @@ from steps.backups.status.stored_pieces import (
 )
 from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable
 from steps.core.log import log
-from steps.runbooks.mirror_backups._audit import MAX_CHANGES
-from steps.runbooks.mirror_backups._backups import copy_again, in_copy_order, lost_files
-from steps.runbooks.mirror_backups._buckets import DamagedSource, Sides
+from steps.runbooks.mirror_backups.audit import MAX_CHANGES
+from steps.runbooks.mirror_backups.backups import copy_again, in_copy_order, lost_files
+from steps.runbooks.mirror_backups.buckets import DamagedSource, Sides
 from steps.runbooks.mirror_backups.lost_binlogs import FolderRepair, accept_lost_end, is_json, restore_documents
 
 ROUNDS = 96

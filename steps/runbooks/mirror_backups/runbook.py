@@ -15,7 +15,7 @@ RUNBOOK = Declaration(
 
 STEPS = {
     "mirror-backups": (
-        "steps.runbooks.mirror_backups._step:mirror_backups",
+        "steps.runbooks.mirror_backups.step:mirror_backups",
         "Copy backups and binlogs to a second bucket.",
     ),
 }

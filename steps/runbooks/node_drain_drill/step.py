@@ -21,12 +21,12 @@ from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.report.text import wrapped
 from steps.core.termination import stop_on_sigterm
-from steps.drills._application import application_of
-from steps.drills.faults._switchover import session_warnings
+from steps.drills.application import application_of
 from steps.drills.faults.drain.fault import DrainNode
 from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
 from steps.drills.faults.drain.plan import plan, scope
 from steps.drills.faults.drain.spread import separate_members
+from steps.drills.faults.switchover import session_warnings
 from steps.drills.guards import read_facts, require_safe
 from steps.drills.measurement import MeasureOutputs, save_outputs
 from steps.drills.options import DrillOptions, MeasureOptions

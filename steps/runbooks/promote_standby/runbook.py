@@ -8,7 +8,7 @@ RUNBOOK = Declaration(
     limited=False,
     priority=REPAIR_PRIORITY,
     changes=("data", "settings"),
-    rollback="steps.orchestration._standby.opening:settle",
+    rollback="steps.orchestration.standby.opening:settle",
     dry_run=PREFLIGHT,
     approval=True,
     cluster_lock=True,
@@ -17,8 +17,8 @@ RUNBOOK = Declaration(
 
 STEPS = {
     "promote-preflight": (
-        "steps.runbooks.promote_standby._step:promote_preflight",
+        "steps.runbooks.promote_standby.step:promote_preflight",
         "Check that a standby can be promoted.",
     ),
-    "promote-standby": ("steps.runbooks.promote_standby._step:promote_standby", "Let a standby take the writes."),
+    "promote-standby": ("steps.runbooks.promote_standby.step:promote_standby", "Let a standby take the writes."),
 }

@@ -17,11 +17,6 @@ from typing import Any
 
 import click
 
-from steps.backups._pruning.binlogs import PrunedHistory, prune_binlogs
-from steps.backups._pruning.candidates import candidates_of, cluster_of
-from steps.backups._pruning.ownership import Ownership
-from steps.backups._pruning.record import UNKNOWN, record_key
-from steps.backups._pruning.removal import PrunePlan, apply, finish_removals
 from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.catalog.leases import REMOVING, active_leases
 from steps.backups.catalog.listing import (
@@ -31,6 +26,11 @@ from steps.backups.catalog.listing import (
     read_catalog,
 )
 from steps.backups.catalog.retention import RetentionRules, RuleSource, decide
+from steps.backups.pruning.binlogs import PrunedHistory, prune_binlogs
+from steps.backups.pruning.candidates import candidates_of, cluster_of
+from steps.backups.pruning.ownership import Ownership
+from steps.backups.pruning.record import UNKNOWN, record_key
+from steps.backups.pruning.removal import PrunePlan, apply, finish_removals
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import list_objects, list_uploads

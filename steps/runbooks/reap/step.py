@@ -49,7 +49,7 @@ from steps.orchestration.schedules.backups import start_due_backup
 from steps.orchestration.schedules.idle import resume_if_needed
 from steps.orchestration.schedules.start import select_clusters
 from steps.runbooks.reap import dead_letters
-from steps.runbooks.reap._memoized_runs import is_stuck
+from steps.runbooks.reap.memoized_runs import is_stuck
 
 SCRATCH_TIMEOUT = 60.0
 """Timeout for deleting one scratch cluster, in addition to its pods' grace period.

@@ -24,7 +24,7 @@ from steps.cluster.locks.record import ClusterLock
 from steps.cluster.options import RunOptions
 from steps.core.declare import step
 from steps.core.log import log
-from steps.runbooks.recover_table._interruptions import drop_unfinished, had_local_dump
+from steps.runbooks.recover_table.interruptions import drop_unfinished, had_local_dump
 from steps.runbooks.recover_table.transfer import TemporaryDump
 
 REAP_SECONDS = 60.0

@@ -14,7 +14,6 @@ from dataclasses import replace as replaced
 
 import click
 
-from steps.backups._mirror.location import LocationOptions
 from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.binlogs.impact.partial import narrowed
 from steps.backups.binlogs.replay.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget
@@ -31,6 +30,7 @@ from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
 from steps.backups.loading.strict_mode import require_strict_tables
 from steps.backups.loading.unlogged import never_alone
+from steps.backups.mirror.location import LocationOptions
 from steps.backups.physical.seeding.baseline import continuing, read_baseline
 from steps.backups.recovery.target import RecoveryOptions, find_plan, parse_target
 from steps.backups.scratch.load import provide_server, scratch_request
@@ -59,7 +59,7 @@ from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
 from steps.core.termination import fail_on_sigterm
 from steps.runbooks.recover_table import report
-from steps.runbooks.recover_table._interruptions import LOCAL_DUMP, drop_unfinished, had_local_dump
+from steps.runbooks.recover_table.interruptions import LOCAL_DUMP, drop_unfinished, had_local_dump
 from steps.runbooks.recover_table.losses import approval_scope, lost_columns, lost_statements
 from steps.runbooks.recover_table.plan import (
     EMOJI_ADVICE,

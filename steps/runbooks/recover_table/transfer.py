@@ -17,13 +17,13 @@ from steps.backups.dump_format.source import FolderSource, Source
 from steps.backups.loading.load import RestoreOutputs, restore_from
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
-from steps.backups.scratch._folder_bucket import FolderBucket
 from steps.backups.scratch.dump import RunDump
+from steps.backups.scratch.folder_bucket import FolderBucket
 from steps.backups.swap.replace import Hooks
 from steps.backups.swap.staging import TemporaryNames, relocated_plan
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.tokens import Name
-from steps.clients.s3._refusals import optional_write
+from steps.clients.s3.refusals import optional_write
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.cluster.restores.state import Restore
 from steps.core.errors import StepError

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 import click
 
-from steps.backups._mirror.location import LocationOptions
 from steps.backups.like import like as like_option
 from steps.backups.loading.stored_request import parameters_of
+from steps.backups.mirror.location import LocationOptions
 from steps.backups.recovery.target import RecoveryOptions
 from steps.cluster import options as shared
 from steps.cluster.spec import options as spec_options

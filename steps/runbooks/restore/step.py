@@ -32,8 +32,8 @@ from steps.backups.loading.time_zone import apply_time_zone, deferred_time_zone
 from steps.backups.loading.unlogged import IsAlone, never_alone
 from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, unfinished_backup
 from steps.backups.recovery.run import begun_backup, recover
-from steps.clients.s3._time_limits import short_time_limits
 from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster.client import CLUSTERS
 from steps.cluster.join_guard_event import update_guard_events
 from steps.cluster.migration.record import require_no_move

@@ -20,9 +20,9 @@ from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
 from steps.orchestration.schedules.idle import _has_second_site, set_idle
 from steps.orchestration.schedules.start import ARCHIVE, GUARD, ScheduleProblem, select_clusters
-from steps.runbooks.schedule_binlogs._mirrors import reconcile_mirrors
-from steps.runbooks.schedule_binlogs._standbys import reconcile_standbys
+from steps.runbooks.schedule_binlogs.mirrors import reconcile_mirrors
 from steps.runbooks.schedule_binlogs.runs import ClusterRuns, live_runs
+from steps.runbooks.schedule_binlogs.standbys import reconcile_standbys
 
 
 @dataclass(frozen=True)

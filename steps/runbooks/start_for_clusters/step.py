@@ -33,7 +33,7 @@ from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL
-from steps.orchestration.schedules._mirrors import mirror_verification, select_mirrors
+from steps.orchestration.schedules.mirrors import mirror_verification, select_mirrors
 from steps.orchestration.schedules.start import (
     BACKUP,
     COMPARE,

@@ -47,7 +47,7 @@ from steps.core.termination import fail_on_sigterm
 from steps.orchestration.frame import change as frame
 from steps.orchestration.frame.measured import MeasuredChange
 from steps.orchestration.measured import measured_output
-from steps.runbooks.upgrade_cluster import _rehearsal
+from steps.runbooks.upgrade_cluster import rehearsal
 from steps.runbooks.upgrade_cluster.compatibility import ACCEPTABLE
 from steps.runbooks.upgrade_cluster.plan import Plan
 from steps.runbooks.upgrade_cluster.preflight import UpgradeRequest, parse_request, preflight
@@ -185,17 +185,17 @@ def check_upgrade(options: CheckUpgradeOptions) -> CheckUpgradeOutputs:
 
 def _with_rehearsal(kube: Kube, plan: Plan, request: UpgradeRequest, options: CheckUpgradeOptions) -> Plan:
     if not options.rehearse:
-        return _rehearsal.unrehearsed(plan, "rehearse is false")
+        return rehearsal.unrehearsed(plan, "rehearse is false")
     if plan.refusals:  # Do not keep the user waiting for a scratch server.
-        return _rehearsal.unrehearsed(plan, "the rehearsal starts only if the other checks pass")
+        return rehearsal.unrehearsed(plan, "the rehearsal starts only if the other checks pass")
     with fail_on_sigterm():
-        return _rehearsal.rehearsed(kube, plan, options.workflow, is_accepted=_rehearsal.FINDING in request.accepted)
+        return rehearsal.rehearsed(kube, plan, options.workflow, is_accepted=rehearsal.FINDING in request.accepted)
 
 
 def _acceptance(plan: Plan, cluster: Cluster, options: CheckUpgradeOptions) -> list[Advice]:
     """Return the run that passes the checks, if parameters can lift all refusals."""
     # A rejected definition can keep a server from starting, so accepting it is never advised.
-    advisable = set(ACCEPTABLE) - {_rehearsal.FINDING}
+    advisable = set(ACCEPTABLE) - {rehearsal.FINDING}
     stopping = [each for each in plan.findings if each.stops and each.name in advisable]
     lifted = {
         "allow_outage": too_few_servers(cluster.server_count),

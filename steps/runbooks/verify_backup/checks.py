@@ -29,8 +29,8 @@ from steps.core.report.text import join_names
 from steps.runbooks.verify_backup.content import compare_names, compare_tables
 from steps.runbooks.verify_backup.handover import namespace_option, request_file, save_record
 from steps.runbooks.verify_backup.physical import check_clone
-from steps.runbooks.verify_backup.prepare import moment_of
 from steps.runbooks.verify_backup.queries import run_queries
+from steps.runbooks.verify_backup.step import moment_of
 
 
 @dataclass(frozen=True)

@@ -14,8 +14,8 @@ from steps.core.errors import Temporary
 from steps.core.log import log, progress
 from steps.core.polling import poll
 from steps.runbooks.verify_backup.content import READ_TIMEOUT_SECONDS
-from steps.runbooks.verify_backup.prepare import moment_of
 from steps.runbooks.verify_backup.queries import run_queries
+from steps.runbooks.verify_backup.step import moment_of
 
 NOTE = (
     "A physical backup records no row counts or checksums of rows, so its tables were checked only for corruption. "

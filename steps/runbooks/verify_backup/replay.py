@@ -9,10 +9,10 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from steps.backups.binlogs._first_commit import first_commit
 from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of, span_of
+from steps.backups.binlogs.first_commit import first_commit
 from steps.backups.binlogs.lineage import why_not_following
 from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog.leases import read_lease

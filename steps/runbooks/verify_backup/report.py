@@ -38,7 +38,7 @@ from steps.core.report.reading import read_report
 from steps.core.report.verdict import ERRORS, Outcome
 from steps.core.submission import submit
 from steps.runbooks.verify_backup import page
-from steps.runbooks.verify_backup.prepare import RPO_HELP
+from steps.runbooks.verify_backup.step import RPO_HELP
 from steps.runbooks.verify_backup.verdict import Result, judge
 
 HTML, JSON, XML = "report.html", "report.json", "report.xml"

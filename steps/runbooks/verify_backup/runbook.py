@@ -25,7 +25,7 @@ STEPS = {
         "Verify the checksum of every file in a backup.",
     ),
     "verify-prepare": (
-        "steps.runbooks.verify_backup.prepare:verify_prepare",
+        "steps.runbooks.verify_backup.step:verify_prepare",
         "Select the backup and plan its verification.",
     ),
     "verify-replay": (

@@ -6,11 +6,11 @@ import subprocess
 import sys
 from contextlib import suppress
 
-from steps.backups._pruning.removal import apply, finish_removals
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.catalog.retention import RetentionRules
 from steps.backups.physical.donor import serve
 from steps.backups.physical.protocol import Stage
+from steps.backups.pruning.removal import apply, finish_removals
 from steps.clients.s3.inventory import delete_objects
 from steps.runbooks.backup.release import release
 from steps.runbooks.prune_backups.step import make_plan

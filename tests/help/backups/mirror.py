@@ -2,8 +2,6 @@
 
 import os
 
-from steps.backups._pruning.binlogs import prune_binlogs
-from steps.backups._pruning.removal import remove
 from steps.backups.binlogs.archive.history_choice import target_span
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.archive.prefetch import open_pieces
@@ -11,7 +9,9 @@ from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.encryption import Keyring
-from steps.runbooks.mirror_backups._step import mirror_backups
+from steps.backups.pruning.binlogs import prune_binlogs
+from steps.backups.pruning.removal import remove
+from steps.runbooks.mirror_backups.step import mirror_backups
 from steps.runbooks.verify_backup.objects import check_objects
 from tests.help.backups.keys import new_key
 from tests.help.s3.pieces import GeneratedArchive

@@ -5,12 +5,12 @@ from datetime import UTC, datetime, timedelta
 
 from botocore.exceptions import ClientError
 
-from steps.backups._pruning.binlogs import prune_binlogs
-from steps.backups._pruning.ownership import Ownership
-from steps.backups._pruning.removal import apply, finish_removals
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.catalog.manifest import File, Manifest
 from steps.backups.catalog.retention import RetentionRules
+from steps.backups.pruning.binlogs import prune_binlogs
+from steps.backups.pruning.ownership import Ownership
+from steps.backups.pruning.removal import apply, finish_removals
 from steps.clients.s3.bucket import Bucket
 from steps.runbooks.prune_backups.step import make_plan
 

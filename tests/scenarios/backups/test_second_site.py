@@ -14,7 +14,7 @@ import yaml
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import query
-from steps.clients.s3._other_buckets import open_other, settings_in
+from steps.clients.s3.other_buckets import open_other, settings_in
 from tests.help.local.apiserver import object_of
 from tests.help.s3.minio import running_minio
 from tests.help.s3.second_bucket import bucket_secret

@@ -12,7 +12,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, sess
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster.operator.names import data_claim
 from steps.cluster.operator.resources import server_resources
-from steps.orchestration._standby.records import new_standby_id
+from steps.orchestration.standby.records import new_standby_id
 from tests.help.local.apiserver import object_of
 from tests.help.local.damage import crash
 from tests.help.local.platform import own_subnet

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from steps.backups._mirror.status import read_statuses
+from steps.backups.mirror.status import read_statuses
 from steps.cluster.join_guard import OTHER_EVENTS
 from steps.cluster.policy._mirror import MIRROR_ANNOTATION
 from steps.cluster.policy.declaration import JOIN_GUARD

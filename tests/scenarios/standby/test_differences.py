@@ -8,7 +8,7 @@ import pytest
 
 from steps.clients.mysql.connection import query
 from steps.cluster._standby.role import role_of
-from steps.orchestration._standby.records import new_standby_id
+from steps.orchestration.standby.records import new_standby_id
 from tests.help import PROJECT
 from tests.help.application.schema import SCHEMA, USER
 from tests.help.scenarios.platform_run import wait_for

@@ -9,7 +9,7 @@ from steps.clients.mysql.connection import query
 from steps.cluster.join_guard import BACKUP_LOCK_SQL, OTHER_EVENTS
 from steps.cluster.restores.recovery import has_channel
 from steps.core.polling import poll
-from steps.orchestration._standby.replay import IDLE_SECONDS
+from steps.orchestration.standby.replay import IDLE_SECONDS
 from tests.help import PROJECT
 from tests.help.application.connection import execute
 from tests.help.application.schema import SCHEMA, USER

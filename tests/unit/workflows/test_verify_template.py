@@ -8,7 +8,7 @@ import click
 import pytest
 import yaml
 
-from steps.runbooks.verify_backup.prepare import verify_prepare
+from steps.runbooks.verify_backup.step import verify_prepare
 from tiphys.rendering import not_honoured
 from workflows.verify_backup import build
 

@@ -18,8 +18,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tiphys.local.kubelet.processes import Sweeper, ended, members
-from tiphys.local.process._pidfd import pidfd_open, pidfd_send_signal
 from tiphys.local.process.launch import Launch, main_pid
+from tiphys.local.process.pidfd import pidfd_open, pidfd_send_signal
 from tiphys.local.process.processes import is_running, parse_stat
 
 # This wrapper script (the shim) traps signals, so that it survives a signal sent to the whole process group.

@@ -19,7 +19,7 @@ import socket
 import struct
 from contextlib import suppress
 
-from tiphys.local.process._pidfd import pidfd_open
+from tiphys.local.process.pidfd import pidfd_open
 
 _TCP_MD5SIG_EXT = 32  # <linux/tcp.h> has defined this socket option since Linux 4.13.
 _PREFIX = 1  # This flag is `TCP_MD5SIG_FLAG_PREFIX` in <linux/tcp.h>.

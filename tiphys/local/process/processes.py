@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from steps.core.polling import poll
-from tiphys.local.process._pidfd import pidfd_open, pidfd_send_signal
+from tiphys.local.process.pidfd import pidfd_open, pidfd_send_signal
 from tiphys.local.process.settings import PLATFORM_VARIABLE
 
 PROC = Path("/proc")

@@ -18,7 +18,6 @@ from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.topology import Member, Topology
 from steps.core.errors import StepError
-from steps.drills.faults._switchover import switch_over
 from steps.drills.faults.drain import permissions
 from steps.drills.faults.drain.eviction import Action, Eviction, describe_remaining, drain, drain_timeout
 from steps.drills.faults.drain.eviction_guard import reason_to_keep
@@ -36,6 +35,7 @@ from steps.drills.faults.evidence import (
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.registry import FAULTS
 from steps.drills.faults.samples import ROUTER_CONTAINER, PodSample, pod_sample
+from steps.drills.faults.switchover import switch_over
 
 NAME = "drain-node"
 _ROUTER_SECONDS = 60

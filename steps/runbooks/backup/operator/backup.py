@@ -33,7 +33,7 @@ from steps.cluster.operator.mysqlbackup import MySQLBackupStatus, secret_name
 from steps.cluster.topology import Topology
 from steps.core.errors import BadParameters, StepError, Temporary, TimedOut
 from steps.core.log import log
-from steps.runbooks.backup._catch_up import CatchUp
+from steps.runbooks.backup.catch_up import CatchUp
 from steps.runbooks.backup.operator import files as operator_files
 from steps.runbooks.backup.operator import job as operator_job
 from steps.runbooks.backup.operator import manifest as operator_manifest

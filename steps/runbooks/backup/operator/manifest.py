@@ -13,7 +13,7 @@ from typing import IO, Any, cast
 
 import zstandard
 
-from steps.backups.catalog._data_time import Freshness
+from steps.backups.catalog.data_time import Freshness
 from steps.backups.catalog.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.layout import ENTRY, SUFFIX, InvalidDump, chunk_length
@@ -26,7 +26,7 @@ from steps.clients.mysql.connection import quoted
 from steps.clients.s3.bucket import Bucket
 from steps.core.log import log, progress
 from steps.core.timestamps import require_time
-from steps.runbooks.backup._catch_up import CatchUp
+from steps.runbooks.backup.catch_up import CatchUp
 
 READ_BYTES = 1024 * 1024
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from functools import cache
 
-from steps.runbooks.import_sql.reading._repetition import one_or_more, zero_or_more
 from steps.runbooks.import_sql.reading.model import MIB, NotPlain
+from steps.runbooks.import_sql.reading.repetition import one_or_more, zero_or_more
 from steps.runbooks.import_sql.reading.text import Text, quoted_pattern
 
 MAX_ROWS_BYTES = 2 * MIB

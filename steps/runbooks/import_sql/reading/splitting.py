@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cache
 
-from steps.runbooks.import_sql.reading._repetition import zero_or_more
 from steps.runbooks.import_sql.reading.model import MIB, BadFile, Options, RawStatement, Survey
+from steps.runbooks.import_sql.reading.repetition import zero_or_more
 from steps.runbooks.import_sql.reading.rows import INSERT_HEAD, MAX_ROWS_BYTES, has_only_literals
 from steps.runbooks.import_sql.reading.text import BLOCK_COMMENT, LINE_COMMENT, Text, quoted_pattern, resolved
 from steps.runbooks.import_sql.reading.variables import Variables

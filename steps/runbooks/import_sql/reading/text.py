@@ -6,8 +6,8 @@ import re
 from functools import cache
 
 from steps.clients.mysql.tokens import ANSI_QUOTES, NO_BACKSLASH_ESCAPES, Cursor, Token, tokenize
-from steps.runbooks.import_sql.reading._repetition import one_or_more
 from steps.runbooks.import_sql.reading.model import BadFile, Session
+from steps.runbooks.import_sql.reading.repetition import one_or_more
 
 CODECS = dict.fromkeys(("utf8mb4", "utf8mb3", "utf8", "ascii", "binary"), "utf-8") | {
     "latin1": "cp1252",

@@ -16,7 +16,7 @@ from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.topology import majority_topology, read_views
 from steps.core.errors import StepError
-from steps.runbooks.backup import _catch_up
+from steps.runbooks.backup import catch_up
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.step import BackupJob, _outputs, back_up
 from tests.help.backups.binlogs import sql
@@ -50,7 +50,7 @@ def clone_plugin(group):
 
 @pytest.fixture
 def job(group, clone_plugin, bucket, monkeypatch):
-    monkeypatch.setattr(_catch_up, "WAIT_SECONDS", 1)
+    monkeypatch.setattr(catch_up, "WAIT_SECONDS", 1)
     sql(group[0], "DROP SCHEMA IF EXISTS shop", "CREATE SCHEMA shop", "CREATE TABLE shop.t (id SERIAL PRIMARY KEY)")
     pods = {f"member-{number}": server.address for number, server in enumerate(group)}
     topology = majority_topology(unique_cluster(), 3, *read_views(pods, ROOT, timeout=30))
@@ -75,8 +75,8 @@ def block(group):
 
 
 def release_during_the_wait(monkeypatch, holder):
-    monkeypatch.setattr(_catch_up, "WAIT_SECONDS", 60)
-    monkeypatch.setattr(_catch_up, "log", lambda *_, **__: query(holder, "UNLOCK TABLES"))
+    monkeypatch.setattr(catch_up, "WAIT_SECONDS", 60)
+    monkeypatch.setattr(catch_up, "log", lambda *_, **__: query(holder, "UNLOCK TABLES"))
 
 
 @METHODS
@@ -138,16 +138,16 @@ def test_snapshot_is_not_blamed_for_the_table_lock_of_a_client(group, job, block
 @pytest.mark.variation
 def test_base_avoids_the_next_primary_and_its_member_is_awaited(job, block, monkeypatch):
     job = replace(job, physical=True, differential=True)
-    monkeypatch.setattr(_catch_up, "WAIT_SECONDS", 60)
+    monkeypatch.setattr(catch_up, "WAIT_SECONDS", 60)
     with monkeypatch.context() as patch:
-        patch.setattr(_catch_up, "FIRST_CHOICE_SECONDS", 60)
+        patch.setattr(catch_up, "FIRST_CHOICE_SECONDS", 60)
         base, _ = back_up(job)
     assert base.pod == "member-2"
     release_during_the_wait(monkeypatch, *block(2))
     differential, _ = back_up(job)
     assert differential.base.name == base.name and not differential.behind
     monkeypatch.undo()
-    monkeypatch.setattr(_catch_up, "WAIT_SECONDS", 3)
+    monkeypatch.setattr(catch_up, "WAIT_SECONDS", 3)
     block(2)
     other, _ = back_up(job)
     assert other.is_base and (other.pod, other.behind) == ("member-1", "")
@@ -174,7 +174,7 @@ def test_dump_of_an_earlier_attempt_is_not_behind(group, job):
     begin = now() - timedelta(seconds=1)
     held = gtids(group[0])
     sql(group[0], "INSERT INTO shop.t VALUES ()")
-    freshness = _catch_up.CatchUp(job.topology, ROOT).freshness("member-1", held, begin)
+    freshness = catch_up.CatchUp(job.topology, ROOT).freshness("member-1", held, begin)
     assert (freshness.complete_until, freshness.behind) == (begin, "")
 
 

@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
-from steps.backups._pruning.removal import PrunePlan, apply, finish_removals, remove
 from steps.backups.catalog.leases import active_leases, read_lease
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.manifest import File, Manifest
 from steps.backups.catalog.retention import RetentionRules
 from steps.backups.dumping.writer import BackupWriter
 from steps.backups.encryption import Cipher, Key, Keyring
+from steps.backups.pruning.removal import PrunePlan, apply, finish_removals, remove
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_uploads, server_time
 from steps.core.errors import BadParameters, StepError, Temporary

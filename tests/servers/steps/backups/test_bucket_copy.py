@@ -7,13 +7,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.backups._pruning.binlogs import prune_binlogs
 from steps.backups.binlogs.archive.bundles import bundle_key, write_bundle
 from steps.backups.binlogs.archive.documents import DamagedArchive, iso
 from steps.backups.binlogs.archive.layout import Archive, archives_of
 from steps.backups.catalog.listing import find_backup
 from steps.backups.catalog.manifest import File, Manifest
 from steps.backups.physical.seeding.choice import NewCluster
+from steps.backups.pruning.binlogs import prune_binlogs
 from steps.backups.recovery import target as recovery_target
 from steps.clients.s3.bucket import Bucket
 from steps.cluster import client

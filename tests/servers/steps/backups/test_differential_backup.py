@@ -6,7 +6,6 @@ from contextlib import suppress
 
 import pytest
 
-from steps.backups._pruning.removal import apply
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.retention import RetentionRules
@@ -19,6 +18,7 @@ from steps.backups.physical.frames import DamagedObject
 from steps.backups.physical.protocol import Stage
 from steps.backups.physical.stored import PhysicalBackup
 from steps.backups.physical.unpack import unpack
+from steps.backups.pruning.removal import apply
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.backups.status.backups import backup_status, judge_backups
 from steps.clients.s3.retry import StorageFull

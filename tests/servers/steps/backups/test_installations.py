@@ -10,10 +10,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.backups._pruning.record import PruneRecord, record_key
 from steps.backups.binlogs.replay.plan import RecoveryTarget
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.origin import origin_fields
+from steps.backups.pruning.record import PruneRecord, record_key
 from steps.backups.recovery.target import find_plan
 from steps.clients.kube import installation
 from steps.clients.s3.bucket import Bucket

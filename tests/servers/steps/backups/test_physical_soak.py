@@ -15,13 +15,13 @@ from itertools import count
 
 import pytest
 
-from steps.backups._pruning.removal import apply
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.catalog.retention import RetentionRules
 from steps.backups.physical import playback, recorder
 from steps.backups.physical.donor import serve
 from steps.backups.physical.protocol import Stage
 from steps.backups.physical.unpack import unpack
+from steps.backups.pruning.removal import apply
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3 import retry

@@ -11,13 +11,13 @@ from click.testing import CliRunner
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.catalog.leases import hold_backup, read_lease
 from steps.backups.catalog.listing import read_catalog
-from steps.backups.scratch._folder_bucket import FolderBucket
-from steps.clients.s3 import _time_limits
+from steps.backups.scratch.folder_bucket import FolderBucket
+from steps.clients.s3 import time_limits
 from steps.clients.s3.bucket import Upload
 from steps.clients.s3.inventory import delete_objects
 from steps.clients.s3.retry import ObjectUnreadable, StorageFull
 from steps.core import advice
-from steps.core._caveats import take_caveats
+from steps.core.caveats import take_caveats
 from steps.core.declare import artifact, parameter, step
 from steps.core.errors import FoundCritical, StepError
 from steps.core.outputs import outputs_folder
@@ -142,7 +142,7 @@ def run_check(faulty, proxy, tmp_path):
 
 @pytest.mark.parametrize("fault", [refusal(), refusal(DENIED), Fault(hang=True)], ids=["full", "denied", "down"])
 def test_result_and_advice_survive_a_report_that_cannot_be_stored(run_check, proxy, monkeypatch, fault):
-    monkeypatch.setattr(_time_limits, "SHORT", _time_limits.TimeLimits(0.2, 0.1))
+    monkeypatch.setattr(time_limits, "SHORT", time_limits.TimeLimits(0.2, 0.1))
     proxy.meet(fault)
     outputs = run_check()
     entries = advice.loads(outputs.pop("next"))

@@ -9,9 +9,9 @@ from mysql.connector.errorcode import ER_OPTION_PREVENTS_STATEMENT
 from steps.clients.mysql.connection import query
 from steps.cluster import ledger
 from steps.drills.workload import write_clients
-from steps.drills.workload._pace import SLOW_INTERVAL_SECONDS
 from steps.drills.workload.attempts import Outcome
 from steps.drills.workload.clock import Clock
+from steps.drills.workload.pace import SLOW_INTERVAL_SECONDS
 from steps.drills.workload.write_clients import Endpoint, WorkloadClients
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT, mysql_group

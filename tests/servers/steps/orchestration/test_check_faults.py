@@ -26,7 +26,7 @@ from cryptography.x509.oid import NameOID
 
 from steps.backups.status.backups import read_backups
 from steps.clients.kube import cordon
-from steps.clients.mysql import _reserved
+from steps.clients.mysql import reserved
 from steps.clients.mysql.connection import close, query, session
 from steps.cluster._activity.read import read_group_action
 from steps.cluster.client import Kube
@@ -578,7 +578,7 @@ def test_full_primary_is_read_through_the_reserved_connection(world: World, tmp_
 
 
 def test_diagnosis_waits_until_the_reserved_connection_is_free(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_reserved, "_WAIT_SECONDS", 60)
+    monkeypatch.setattr(reserved, "_WAIT_SECONDS", 60)
     credentials = find_login(world.kube, world.kube.cluster("demo")).credentials
     with full_primary(world):
         threading.Timer(0.2, close, [world.servers["demo-0"].connect()]).start()
@@ -595,7 +595,7 @@ def test_losing_the_reserved_connection_during_the_check_is_critical(
 
         def take_reserved_first(addresses, credentials, timeout):
             stack.enter_context(session(ADDRESSES["demo-0"], 3306, credentials))
-            monkeypatch.setattr(_reserved, "_WAIT_SECONDS", 0)
+            monkeypatch.setattr(reserved, "_WAIT_SECONDS", 0)
             return read_servers(addresses, credentials, timeout)
 
         monkeypatch.setattr(examine, "read_servers", take_reserved_first)

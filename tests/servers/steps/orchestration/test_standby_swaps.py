@@ -10,9 +10,9 @@ from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.binlog.events import CHUNK_BYTES
-from steps.orchestration._standby.changes import Unappliable, changed_data
-from steps.orchestration._standby.replay import Replay
-from steps.orchestration._standby.source import Source
+from steps.orchestration.standby.changes import Unappliable, changed_data
+from steps.orchestration.standby.replay import Replay
+from steps.orchestration.standby.source import Source
 from tests.help.backups.binlogs import plain_session, sql
 from tests.help.backups.sample_dump import restore
 from tests.help.mysql.group import ROOT

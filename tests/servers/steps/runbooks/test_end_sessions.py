@@ -16,7 +16,8 @@ from steps.cluster.policy import approved_plan
 from steps.core import advice
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.threads import start_daemon
-from steps.runbooks.end_sessions import _kill, _step
+from steps.runbooks.end_sessions import kill
+from steps.runbooks.end_sessions import step as _step
 from steps.runbooks.incident_report.step import incident_report
 from tests.help import PROJECT
 from tests.help.cluster.group_cluster import kube as kube
@@ -26,7 +27,7 @@ from tests.help.local.apiserver import object_of
 from tests.help.mysql.sessions import busy_schema
 from tests.help.waiting import eventually
 from tiphys.cli import cli
-from tiphys.commands import _sessions
+from tiphys.commands import sessions as _sessions
 
 pytestmark = pytest.mark.both_versions
 READ = ("BEGIN", "SELECT * FROM stock")
@@ -176,7 +177,7 @@ def test_work_that_changes_just_before_the_kill_is_left_alone(sessions, primary,
     def change_first(*arguments):
         for statement in later:
             query(connection, statement)
-        return _kill.end_named(*arguments)
+        return kill.end_named(*arguments)
 
     monkeypatch.setattr(_step, "end_named", change_first)
     outputs = end(parameters)
@@ -188,8 +189,8 @@ def test_work_that_changes_just_before_the_kill_is_left_alone(sessions, primary,
 def test_name_from_before_a_restart_ends_nothing(sessions, primary, monkeypatch):
     connection = sessions.hold(primary, *WRITE)
     parameters = complete(sessions=f"0:{connection.connection_id}")
-    read = _kill.query_load
-    monkeypatch.setattr(_kill, "query_load", lambda *arguments: replace(read(*arguments), server_run="later"))
+    read = kill.query_load
+    monkeypatch.setattr(kill, "query_load", lambda *arguments: replace(read(*arguments), server_run="later"))
     assert end(parameters).ended == 0
     query(connection, "COMMIT")
 
@@ -253,7 +254,7 @@ def test_idle_connection_that_begins_a_transaction_after_the_plan_is_kept(sessio
 
     def begin_first(*arguments):
         query(connection, "BEGIN")
-        return _kill.close_if_unused(*arguments)
+        return kill.close_if_unused(*arguments)
 
     monkeypatch.setattr(_step, "close_if_unused", begin_first)
     assert end({"account": "app", "idle-seconds": 0}).summary == "Closed 0 idle connections of app."

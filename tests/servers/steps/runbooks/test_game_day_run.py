@@ -17,11 +17,11 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.client import Kube
 from steps.core.errors import Refused, Temporary
 from steps.drills import stop_drills
-from steps.runbooks.game_day import drill_runs, history, plan, run, state
+from steps.runbooks.game_day import drill_runs, history, plan, state, step
 from steps.runbooks.game_day.report import make
 from steps.runbooks.game_day.result import GameDayOptions
-from steps.runbooks.game_day.run import GameDay, Rules, finalize
 from steps.runbooks.game_day.steady_state import ClusterStatus
+from steps.runbooks.game_day.step import GameDay, Rules, finalize
 from tests.help.runbooks.game_day_story import report
 
 Object = dict[str, Any]
@@ -30,7 +30,7 @@ Object = dict[str, Any]
 @pytest.fixture(autouse=True)
 def running_game_day(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("TIPHYS_ARTIFACT_FOLDER", raising=False)
-    monkeypatch.setattr(run, "PAUSE_SECONDS", 0.05)
+    monkeypatch.setattr(step, "PAUSE_SECONDS", 0.05)
     monkeypatch.setattr(stop_drills, "PAUSE_SECONDS", 0.05)
     for item in kube.all("workflows"):
         with suppress(NotFound):  # The workflow may already have been deleted along with its owner.
@@ -264,7 +264,7 @@ def test_stopping_the_game_day_stops_its_drill(
 def test_kill_switch_stops_the_game_day(
     kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(run, "SWITCH_GRACE_SECONDS", 0.0)
+    monkeypatch.setattr(step, "SWITCH_GRACE_SECONDS", 0.0)
     controller = argo(hold={"gd-01-switchover"})
 
     def disable_drills() -> str:
@@ -319,7 +319,7 @@ def test_no_drill_starts_after_the_game_day_has_ended(
 ) -> None:
     """The step receives SIGTERM only some time after its workflow is stopped or deleted."""
     monkeypatch.setenv("TIPHYS_WORKFLOW", "gd")
-    monkeypatch.setattr(run, "STOP_SECONDS", 0.2)
+    monkeypatch.setattr(step, "STOP_SECONDS", 0.2)
     if how == "deleted":
         kube.delete("workflows", "gd")
     else:

@@ -11,7 +11,7 @@ from steps.backups.scratch.records import VerificationRequest
 from steps.backups.status.backups import backup_status
 from steps.runbooks.start_for_clusters.step import age_problem
 from steps.runbooks.upgrade_cluster.preflight import _backup, parse_request
-from steps.runbooks.verify_backup.prepare import with_manifest
+from steps.runbooks.verify_backup.step import with_manifest
 
 NOW = datetime(2026, 5, 5, tzinfo=UTC)
 HOUR = timedelta(hours=1)

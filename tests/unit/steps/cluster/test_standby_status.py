@@ -11,7 +11,7 @@ from steps.cluster.policy.auto_repair import CURES
 from steps.cluster.resource import Cluster
 from steps.core.runbook import declarations
 from steps.orchestration.manifest import run_manifest
-from steps.runbooks.follow_archive._step import _promotes_to_target
+from steps.runbooks.follow_archive.step import _promotes_to_target
 
 NOW = 1_800_000_000
 EARLIER = NOW - 3600

@@ -13,7 +13,7 @@ from steps.core.outputs import UNCHANGED
 from steps.runbooks.failover_drill.step import FailoverPreflightOptions, drill_measure, drill_preflight
 from steps.runbooks.game_day import plan
 from steps.runbooks.game_day.preflight import game_day_preflight
-from steps.runbooks.game_day.run import game_day_run
+from steps.runbooks.game_day.step import game_day_run
 from steps.runbooks.node_drain_drill.step import drain_preflight
 from tests.help.cluster.approval import approve
 

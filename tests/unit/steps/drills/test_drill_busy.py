@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from steps.core.errors import BadParameters
-from steps.drills._application import application_of
+from steps.drills.application import application_of
 from steps.drills.measurement import from_json, to_json
 from steps.drills.report.junit import to_xml
 from steps.drills.report.page import limits

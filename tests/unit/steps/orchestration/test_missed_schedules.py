@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from steps.orchestration.schedules._missed import missed_run
+from steps.orchestration.schedules.missed import missed_run
 from steps.orchestration.schedules.status import stopped_schedules
 
 SUNDAY_NOON = datetime(2026, 12, 27, 12, tzinfo=UTC)

@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime
 
-from steps.runbooks.reap._memoized_runs import is_stuck
+from steps.runbooks.reap.memoized_runs import is_stuck
 
 LATER = datetime(2026, 12, 31, 10, 5, tzinfo=UTC)
 

@@ -1,6 +1,6 @@
 """Tests that an obstacle to a move keeps its cure."""
 
-from steps.migration._blocker import Blocker
+from steps.migration.blocker import Blocker
 from steps.migration.obstacle import Obstacle, cures, split_accepted
 
 

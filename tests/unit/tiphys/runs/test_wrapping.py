@@ -2,7 +2,7 @@
 
 import shlex
 
-from tiphys.runs._wrapping import fitted
+from tiphys.runs.labelled_lines import fitted
 
 COMMAND = "tiphys submit verify-backup -n orders -p cluster=shop -p backup=shop-20261231-135249 --wait"
 

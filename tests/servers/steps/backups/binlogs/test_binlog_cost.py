@@ -13,8 +13,6 @@ from urllib.parse import unquote
 import pytest
 import zstandard
 
-from steps.backups._pruning.binlogs import prune_binlogs
-from steps.backups._pruning.removal import apply
 from steps.backups.binlogs.archive.bundles import BUNDLED_BYTES, bundle_key, read_bundle
 from steps.backups.binlogs.archive.documents import DamagedArchive, encode
 from steps.backups.binlogs.archive.layout import Archive, archives_of, is_piece_key, piece_number
@@ -23,6 +21,8 @@ from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.retention import RetentionRules
 from steps.backups.encryption import Key, Keyring
+from steps.backups.pruning.binlogs import prune_binlogs
+from steps.backups.pruning.removal import apply
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3 import inventory
 from steps.clients.s3.inventory import delete_objects

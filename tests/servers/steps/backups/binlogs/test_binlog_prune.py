@@ -10,7 +10,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.backups._pruning.binlogs import prune_binlogs
 from steps.backups.binlogs.archive.documents import History, Piece
 from steps.backups.binlogs.archive.layout import Archive, archives_of
 from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
@@ -18,6 +17,7 @@ from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.catalog.manifest import Manifest
 from steps.backups.loading.rows import Target
+from steps.backups.pruning.binlogs import prune_binlogs
 from steps.backups.recovery.run import recover
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket

@@ -11,10 +11,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from steps.backups._mirror.status import MirrorStatus, save_status
 from steps.backups.binlogs.archive.documents import Piece
 from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.catalog.listing import FAIL, Verification, finished_backups
+from steps.backups.mirror.status import MirrorStatus, save_status
 from steps.backups.status.binlogs import binlog_status
 from steps.clients.kube.workflows import INSTANCE_LABEL
 from steps.clients.mysql.gtid import GtidSet

@@ -5,7 +5,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from steps.backups._mirror.location import pulled_mirror
+from steps.backups.mirror.location import pulled_mirror
 from tests.help.backups.mirror import Site
 from tests.help.s3.faults import bucket_of
 from tests.help.s3.second_bucket import bucket_secret, secret_values

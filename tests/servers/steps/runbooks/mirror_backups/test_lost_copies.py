@@ -6,19 +6,19 @@ from datetime import UTC, datetime
 
 import pytest
 
-from steps.backups._mirror.checks import judge_mirrors
-from steps.backups._mirror.status import FOLDER, MirrorStatus, read_statuses
 from steps.backups.binlogs.archive.documents import iso
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.catalog.manifest import BaseReference
+from steps.backups.mirror.checks import judge_mirrors
+from steps.backups.mirror.status import FOLDER, MirrorStatus, read_statuses
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
 from steps.backups.status.binlog_checks import judge_archiving, read_archiving
 from steps.clients.s3.inventory import delete_objects, server_time
 from steps.clients.s3.retry import StorageFull
 from steps.cluster.resource import Cluster
 from steps.core.errors import BadParameters, FoundCritical
-from steps.runbooks.mirror_backups._buckets import Sides
-from steps.runbooks.mirror_backups._mirror import Mirror, Policy
+from steps.runbooks.mirror_backups.buckets import Sides
+from steps.runbooks.mirror_backups.mirror import Mirror, Policy
 from tests.help.backups.mirror import ONLY_NEWEST
 from tests.help.s3.faults import ALWAYS, Fault
 from tests.help.s3.pieces import GeneratedArchive

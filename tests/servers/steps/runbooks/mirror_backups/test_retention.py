@@ -6,9 +6,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from steps.backups._mirror.location import Location
-from steps.backups._pruning.ownership import Ownership
 from steps.backups.catalog.listing import finished_backups, read_catalog
+from steps.backups.mirror.location import Location
+from steps.backups.pruning.ownership import Ownership
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import StorageFull
 from tests.help.backups.mirror import ONLY_NEWEST

@@ -13,10 +13,10 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster._standby.role import ANNOTATION, Role
 from steps.cluster._standby.status import Successor
 from steps.cluster.resource import Cluster
-from steps.orchestration._standby.records import Kind, Record, follows, new_standby_id, read_records
-from steps.orchestration._standby.source import Source
-from steps.runbooks.create_standby._options import StandbyOptions
-from steps.runbooks.create_standby._start import find_start
+from steps.orchestration.standby.records import Kind, Record, follows, new_standby_id, read_records
+from steps.orchestration.standby.source import Source
+from steps.runbooks.create_standby.options import StandbyOptions
+from steps.runbooks.create_standby.start import find_start
 from tests.help.s3.pieces import GeneratedArchive
 
 

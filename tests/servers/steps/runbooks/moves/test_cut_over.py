@@ -9,7 +9,7 @@ from steps.clients.mysql.connection import Credentials, query, session
 from steps.cluster.locks import cluster_lock
 from steps.core import advice
 from steps.core.errors import Refused, StepError, Temporary
-from steps.migration import _table_locks
+from steps.migration import table_locks
 from steps.migration.ending import maintain, settle
 from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.cut_over import comparison, step
@@ -84,7 +84,7 @@ def test_failures_make_the_source_writable_again(sides, monkeypatch):
             switch(workflow="failing")
         assert_follows(sides)
     approved = compare(dry_run=False)
-    monkeypatch.setattr(_table_locks, "WAIT_SECONDS", 0)
+    monkeypatch.setattr(table_locks, "WAIT_SECONDS", 0)
     blocked = r"table lock .* Wait for session \d+ of root to finish"
     with session(sides.source.address, 3306, ROOT) as client, pytest.raises(StepError, match=blocked):
         query(client, "LOCK TABLES shop.fixed WRITE")
@@ -108,7 +108,7 @@ def test_other_clients_can_write_while_a_table_lock_is_awaited(sides, monkeypatc
         query(client, "UNLOCK TABLES")
 
     approved = compare(dry_run=False)
-    after_first_call(monkeypatch, _table_locks, "locking_sessions", write_and_unlock)
+    after_first_call(monkeypatch, table_locks, "locking_sessions", write_and_unlock)
     with session(sides.source.address, 3306, ROOT) as client:
         query(client, "LOCK TABLES shop.items WRITE")
         switch(compared=approved.compared)

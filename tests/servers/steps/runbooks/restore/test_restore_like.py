@@ -25,7 +25,7 @@ from steps.runbooks.restore import find_backup as find_module
 from steps.runbooks.restore.create_copy import create_copy
 from steps.runbooks.restore.find_backup import find_backup
 from steps.runbooks.restore.step import restore
-from steps.runbooks.verify_backup.prepare import read_manifest, with_manifest
+from steps.runbooks.verify_backup.step import read_manifest, with_manifest
 from tests.help.backups.sample_dump import SAMPLE_DUMP
 from tests.help.cluster.chart_cluster import RESOURCES, certificate, chart_cluster, placement
 from tests.help.cluster.profiles import set_profiles

@@ -31,9 +31,9 @@ from steps.core.errors import BadParameters, StepError
 from steps.runbooks.backup.step import back_up
 from steps.runbooks.verify_backup.checks import check_data
 from steps.runbooks.verify_backup.objects import check_objects
-from steps.runbooks.verify_backup.prepare import moment_of, read_manifest, with_manifest
 from steps.runbooks.verify_backup.queries import run_queries
 from steps.runbooks.verify_backup.report import late_report, read_result
+from steps.runbooks.verify_backup.step import moment_of, read_manifest, with_manifest
 from tests.help.mysql.features import has_feature, if_feature
 from tests.help.mysql.group import MEMBER, ROOT, Server
 

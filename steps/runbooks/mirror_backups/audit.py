@@ -1,0 +1,80 @@
+"""Finds source objects that have changed since they were copied. `presence` finds the copies that are lost.
+
+An audit compares one page of each folder's listing, and the next one continues there, so its cost does not grow with
+the archive. It downloads an object only if the listings cannot show that the object is unchanged.
+"""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from datetime import timedelta
+
+from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
+from steps.backups.binlogs.archive.layout import Extent
+from steps.backups.catalog.listing import Backup
+from steps.backups.dump_format.layout import backup_prefix
+from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.inventory import MAX_KEYS, StoredObject, list_page, server_time
+from steps.runbooks.mirror_backups.buckets import Sides, digest_of
+from steps.runbooks.mirror_backups.history import original_id
+
+MAX_CHANGES = 20
+_RESOLUTION = timedelta(seconds=3)
+"""The two modification times and the difference of the servers' clocks are each rounded to a second."""
+
+
+class Audit:
+    """`changed` and `positions` are carried from one run to the next in the mirror's status."""
+
+    def __init__(self, sides: Sides, changed: list[str], positions: dict[str, str]) -> None:
+        self.changed = changed
+        self.positions = positions
+        self._sides = sides
+
+    def run(self, backups: Sequence[Backup], extents: Sequence[Extent]) -> None:
+        sides = self._sides
+        folders = {backup_prefix(each.name): backup_prefix(each.name) for each in backups}
+        for extent in extents:
+            original = f"{BINLOGS}/{sides.namespace}/{sides.cluster}/{original_id(extent.archive.history)}/"
+            folders |= {
+                f"{original}files/": f"{original}files/",
+                f"{original}pieces/": f"{extent.archive.prefix}pieces/",
+            }
+        clock_difference = server_time(sides.source) - server_time(sides.mirror)
+        changed: list[str] = []
+        positions = {}
+        for folder, copy_folder in folders.items():
+            page = list_page(sides.source, folder, self.positions.get(folder, folder))
+            if len(page) == MAX_KEYS:
+                positions[folder] = page[-1].key
+            copies = dict(_copies(sides.mirror, page, folder, copy_folder))
+            suspects = {key for key in self.changed if key.startswith(folder)}
+            suspects |= {each.key for each in page if _may_differ(each, copies.get(each.key), clock_difference)}
+            for key in sorted(suspects):
+                if len(changed) < MAX_CHANGES and self._differs(key, copy_folder + key.removeprefix(folder)):
+                    changed.append(key)
+        self.changed, self.positions = changed, positions
+
+    def _differs(self, key: str, copy_key: str) -> bool:
+        with suppress(ObjectNotFound):  # One of the sides has pruned it.
+            return digest_of(self._sides.source, key) != digest_of(self._sides.mirror, copy_key)
+        return False
+
+
+def _copies(
+    mirror: Bucket, page: Sequence[StoredObject], folder: str, copy_folder: str
+) -> Iterator[tuple[str, StoredObject]]:
+    """Yield the mirror's objects in the range of a page, by their keys in the source."""
+    if not page:
+        return
+    after = copy_folder + page[0].key.removeprefix(folder)[:-1]
+    last = copy_folder + page[-1].key.removeprefix(folder)
+    while after < last and (copies := list_page(mirror, copy_folder, after)):
+        yield from ((folder + each.key.removeprefix(copy_folder), each) for each in copies)
+        after = copies[-1].key
+
+
+def _may_differ(original: StoredObject, copy: StoredObject | None, clock_difference: timedelta) -> bool:
+    """Equal objects have different ETags if they were uploaded in other parts, or encrypted with KMS."""
+    if copy is None or (original.etag and original.etag == copy.etag):
+        return False
+    return original.size != copy.size or original.modified - clock_difference > copy.modified - _RESOLUTION

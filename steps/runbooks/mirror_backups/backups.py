@@ -1,0 +1,108 @@
+"""Copies finished backups: bases before their differentials, and files before their manifest."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dump_format.layout import InvalidDump, backup_prefix
+from steps.backups.pruning.candidates import cluster_of
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3.bucket import ObjectNotFound
+from steps.clients.s3.parallel import map_ahead
+from steps.core.log import log, progress
+from steps.runbooks.mirror_backups.buckets import Copier, DamagedSource, Sides
+
+STREAMS = 3
+FILES_AHEAD = 16
+
+
+def in_copy_order(missing: Sequence[Backup]) -> Iterator[Backup]:
+    """Yield the newest backups first, because they protect the most, but each base before its differentials."""
+    remaining = {backup.name: backup for backup in missing}
+    for backup in missing:
+        names = [backup.base.name, backup.name] if backup.base else [backup.name]
+        yield from (remaining.pop(name) for name in names if name in remaining)
+
+
+def copy_backup(sides: Sides, name: str, mirrored: Sequence[Backup]) -> bool:
+    """Copy a backup. Return False if the source has pruned it meanwhile.
+
+    Raises:
+        DamagedSource: The copy could not be restored. It has no manifest, so it is not listed.
+    """
+    folder = backup_prefix(name)
+    source = sides.source.holder(folder + MANIFEST)
+    copier = Copier(source, sides.mirror, STREAMS)
+    try:
+        content = source.get(folder + MANIFEST)
+        manifest = _checked_manifest(sides, name, content, mirrored)
+        _copy_files(copier, folder, manifest)
+    except (ObjectNotFound, DamagedSource) as error:
+        if not source.keys(folder + MANIFEST):
+            return False
+        raise DamagedSource(f"{name} was not copied: {error}") from error
+    copier.put(folder + MANIFEST, content)
+    log("backup-mirrored", backup=name, files=len(manifest.files), bytes=manifest.size)
+    return True
+
+
+def lost_files(sides: Sides, backup: Backup, sizes: Mapping[str, int]) -> list[str]:
+    """Return what a copy with the listing `sizes` lacks. Its manifest is read only if the listings leave doubt."""
+    folder = backup_prefix(backup.name)
+    if folder + MANIFEST not in sizes:
+        return [MANIFEST]
+    has_full_size = sum(sizes.values()) - sizes[folder + MANIFEST] == backup.size
+    if has_full_size and sizes == sides.source.keys(folder):
+        return []
+    try:
+        files = Manifest.parse(sides.mirror.get(folder + MANIFEST), physical=True).files
+    except (InvalidDump, ObjectNotFound):
+        return [MANIFEST]
+    return [name for name, file in files.items() if sizes.get(folder + name) != file.size]
+
+
+def copy_again(sides: Sides, name: str, lost: Sequence[str], mirrored: Sequence[Backup]) -> None:
+    """Copy lost files. They must match the mirror's own manifest, if it still has one."""
+    if MANIFEST in lost:
+        copy_backup(sides, name, mirrored)
+        return
+    folder = backup_prefix(name)
+    manifest = Manifest.parse(sides.mirror.get(folder + MANIFEST), physical=True)
+    files = {file: manifest.files[file] for file in lost}
+    _copy_files(Copier(sides.source, sides.mirror, STREAMS), folder, replace(manifest, files=files))
+
+
+def _checked_manifest(sides: Sides, name: str, content: bytes, mirrored: Sequence[Backup]) -> Manifest:
+    try:
+        manifest = Manifest.parse(content, physical=True)
+        for gtids in (manifest.gtid_executed, manifest.gtid_after):
+            GtidSet.parse(gtids)
+    except (InvalidDump, ValueError) as error:
+        raise DamagedSource(str(error)) from error
+    is_ours = (manifest.name, manifest.namespace, manifest.cluster) == (name, sides.namespace, sides.cluster)
+    if not is_ours or cluster_of(name) != sides.cluster:
+        raise DamagedSource(f"its name or its manifest is not that of a backup of {sides.namespace}/{sides.cluster}")
+    if outside := [file for file in manifest.files if not _is_inside_folder(file)]:
+        raise DamagedSource(f"its manifest has the file name {outside[0]!r:.80}")
+    base = manifest.base
+    if base and not any(each.name == base.name and base.matches(each.encryption) for each in mirrored):
+        raise DamagedSource(f"the mirror does not have its base {base.name!r:.80}")
+    return manifest
+
+
+def _is_inside_folder(file: str) -> bool:
+    """A server that stores objects as files may resolve `..` in a key."""
+    parts = file.replace("\\", "/").split("/")
+    return parts[0] != MANIFEST and not {"", ".", ".."} & set(parts)
+
+
+def _copy_files(copier: Copier, folder: str, manifest: Manifest) -> None:
+    def copy(name: str) -> int:
+        file = manifest.files[name]
+        copier.copy(folder + name, file.size, file.sha256)
+        return file.size
+
+    with progress(manifest.name, manifest.size, "bytes") as bar:
+        for size in map_ahead(copy, manifest.files, FILES_AHEAD):
+            bar.advance(size)

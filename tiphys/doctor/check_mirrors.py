@@ -1,0 +1,42 @@
+"""Checks the buckets of the declared mirrors, and says whether Object Lock protects the copies."""
+
+from collections.abc import Iterator, Mapping
+
+from steps.clients.s3.object_lock import default_retention
+from steps.cluster.policy._mirror import declared_mirror
+from steps.orchestration.schedules.mirrors import with_mirror
+from tiphys.clients.location import location_of, open_location
+from tiphys.clients.objects import Kube
+from tiphys.doctor.findings import OK, WARNING, Finding
+from tiphys.errors import ToolError
+from tiphys.runs.declared import clusters_with_declared, declarations_of
+
+CHECK = "mirror"
+
+
+def check(kube: Kube) -> Iterator[Finding]:
+    """Yield nothing if a CRD or a permission is missing, because other checks report that."""
+    try:
+        clusters = with_mirror(declarations_of(kube), clusters_with_declared(kube), kube.namespace)
+    except ToolError:
+        return
+    for cluster in clusters:
+        try:
+            yield _check_buckets(kube, cluster.name, declared_mirror(cluster.annotations))
+        except ToolError as error:
+            yield Finding(CHECK, WARNING, f"the mirror of {cluster.name} was not checked: {error.message}")
+
+
+def _check_buckets(kube: Kube, cluster: str, mirror: Mapping[str, str]) -> Finding:
+    with (
+        open_location(kube, location_of(kube, mirror.get("from-bucket"), None)),
+        open_location(kube, location_of(kube, mirror.get("to-bucket"), None)) as copy,
+    ):
+        lock = default_retention(copy)
+    subject = f"the mirror of {cluster} is in bucket {copy.name}"
+    if lock:
+        return Finding(CHECK, OK, f"{subject}, with Object Lock ({lock})")
+    if not mirror.get("to-bucket"):
+        return Finding(CHECK, OK, f"{subject}, without Object Lock; its source has no keys for it")
+    text = f"{subject}, without Object Lock, so whoever reads this namespace's Secrets can delete both copies"
+    return Finding(CHECK, WARNING, text, ("set a default retention on that bucket; see docs/mirror.md",))
