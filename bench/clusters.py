@@ -29,7 +29,7 @@ import click
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from tests.help.backups.server import test_address
 from tests.help.local.apiserver import ApiServer
 from tests.help.s3.faults import Server, bucket_of

@@ -39,7 +39,7 @@ from pathlib import Path
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
-from steps.backups.loading.load import restore_from
+from steps.backups.restoring.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.s3.bucket import Bucket
 from steps.clients.mysql.connection import Credentials

@@ -34,13 +34,13 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from bench.physical import server_cpu
 from steps.backups.dump_format.server_schema import Selection
-from steps.cluster._stalls.findings import CHECKS
-from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL, WARNING
-from steps.cluster.join_guard import guarding_joins
-from steps.cluster.join_guard_event import reconcile_guard_events
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.topology import read_topology
+from steps.cluster.health.stalls.findings import CHECKS
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.operations.join_guard import guarding_joins
+from steps.cluster.operations.join_guard_event import reconcile_guard_events
+from steps.cluster.state.topology import read_topology
 from steps.runbooks.backup.step import BackupJob, back_up
 from steps.runbooks.check_cluster.step import check_one
 from tests.help.backups.binlogs import Archived, sql

@@ -30,8 +30,8 @@ from steps.backups.catalog.listing import finished_backups
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.s3.bucket import Bucket
 from steps.runbooks.backup.step import BackupJob, back_up
 from tests.help.backups.server import alone, lone_server

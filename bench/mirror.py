@@ -23,9 +23,9 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from binlog_parts.slow_proxy import slow_proxy
 
-from steps.backups.catalog.manifest import File, Manifest
+from steps.backups.dump_format.manifest import File, Manifest
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.runbooks.archive_binlogs.bundler import Bundler
 from tests.help.local.apiserver import ApiServer
 from tests.help.programs.needed_programs import install, require

@@ -24,13 +24,13 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from backup_parts.other_tools import SCHEMA, TOOLS, Tool
 
-from steps.backups.loading.primary import wait_for_primary
+from steps.backups.restoring.primary import wait_for_primary
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster.credentials import root_credentials
-from steps.cluster.operator.old_volumes import claim_of
-from steps.cluster.replication_wait import wait_until_applied
-from steps.cluster.topology import read_topology
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.operations.creation.old_volumes import claim_of
+from steps.cluster.state.replication_wait import wait_until_applied
+from steps.cluster.state.topology import read_topology
 from steps.runbooks.load_sample_data.data import TABLES
 from tests.help.scenarios.platform_run import Platform, start, stop
 

@@ -66,7 +66,7 @@ atexit.register(lambda: print(time.process_time(), repr(open("/proc/self/status"
 """
 BACKUP_IMPORTS = """
 from steps.backups.dump_format.server_schema import Selection
-from steps.cluster.topology import Member, Topology
+from steps.cluster.state.topology import Member, Topology
 from steps.runbooks.backup.step import back_up
 """
 BACK_UP = """
@@ -81,7 +81,7 @@ with serve(PhysicalBackup(S3Source(bucket, f"backups/{name}/")), address, 3307, 
     sys.stdin.read()
 """
 LOAD = """
-from steps.backups.loading.load import Target, restore_from
+from steps.backups.restoring.load import Target, restore_from
 target = Target(address, root, is_alone=lambda: True)  # Skip the binary log, as a restore into a new cluster does.
 print(restore_from(S3Source(bucket, f"backups/{name}/"), target, name=name, only=[]).rows)
 """

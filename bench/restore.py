@@ -33,11 +33,11 @@ from backup_parts.other_tools import SCHEMA, TOOLS
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.topology import majority_topology, read_views
+from steps.cluster.state.topology import majority_topology, read_views
 from steps.runbooks.backup.step import BackupJob, back_up
 from steps.runbooks.load_sample_data.data import TABLES
 from steps.runbooks.load_sample_data.load import DataSet

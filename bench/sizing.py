@@ -18,13 +18,13 @@ import click
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from steps.backups.loading.primary import wait_for_primary
 from steps.backups.loading.settings_plan import as_parameter
+from steps.backups.restoring.primary import wait_for_primary
 from steps.clients.kube.quantities import amount
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.spec.amounts import MIB
-from steps.cluster.spec.sizing import server_size
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.spec.amounts import MIB
+from steps.cluster.model.spec.sizing import server_size
 from tests.help.cluster.profiles import set_profiles
 from tests.help.scenarios.platform_run import Platform, start, stop
 from tests.scenarios.conformance.conformance_cluster import Subject

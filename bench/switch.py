@@ -24,7 +24,7 @@ import mysql.connector
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from steps.clients.mysql.connection import query
-from steps.cluster.restarts.set_primary import move_primary
+from steps.cluster.operations.restarts.set_primary import move_primary
 from steps.core.threads import start_daemon
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import make_cluster

@@ -23,9 +23,9 @@ from typing import Any
 import click
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.client import Kube, connect
-from steps.cluster.credentials import root_credentials
-from steps.cluster.topology import read_topology
+from steps.cluster.model.client import Kube, connect
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.topology import read_topology
 from steps.drills.faults.evidence import Evidence, Proof, Target
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.registry import Crash, Switchover

@@ -36,7 +36,7 @@ from steps.backups.binlogs.archive.piece_file import PieceWriter
 from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from tests.help.backups.binlogs import Archived, sql
 from tests.help.backups.server import test_address, versity_bucket
 from tests.help.drills.journal import make_book

@@ -2,12 +2,12 @@
 
 from steps.clients.mysql.connection import Credentials, query, quoted, session
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import Kube
-from steps.cluster.client import connect as connect_kube
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.options import RunOptions
-from steps.cluster.topology import Member, Topology, read_topology
+from steps.cluster.model.client import Kube
+from steps.cluster.model.client import connect as connect_kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.options import RunOptions
+from steps.cluster.state.topology import Member, Topology, read_topology
 from steps.core.advice import Advice, Risk, manual, offer
 from steps.core.declare import artifact, option, option_field, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, TimedOut

@@ -9,7 +9,7 @@ from steps.runbooks.restore.step import restore
 from workflows.building.containers import call, container, output_of
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import READING
-from workflows.restore import SIZE, _creation
+from workflows.restore import SIZE, creation_template
 
 DESCRIPTION = """\
 Restores a new cluster, and keeps it following the binlog archive of `from-cluster` or a mirror of it. Applications can
@@ -39,7 +39,7 @@ def build() -> WorkflowTemplate:
         entrypoint="standby",
     ) as template:
         plan = container(plan_standby, s3=True, backup_key=True, size=READING)
-        creation, _ = _creation(fixed)
+        creation, _ = creation_template(fixed)
         creation.inputs = [Parameter(name="backup")]
         start = container(create_standby, s3=True, backup_key=True, size=READING)
         with Steps(name="standby"):

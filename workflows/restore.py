@@ -5,7 +5,7 @@ from __future__ import annotations
 from hera.workflows import Container, Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import EnvVar
 
-from steps.backups.loading.stored_request import VARIABLE
+from steps.backups.restoring.stored_request import VARIABLE
 from steps.runbooks.deploy_cluster.step import deploy_cluster
 from steps.runbooks.restore.clone_backup import clone_backup
 from steps.runbooks.restore.create_copy import create_copy
@@ -73,14 +73,14 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=[*form, *(parameters[name] for name in LAST)],
     ) as template:
-        create, restore_container = _creation({})
+        create, restore_container = creation_template({})
         with Steps(name="restore"):
             Step(name="create-and-restore", template=create.name, when=CREATE)
             call(restore, restore_container, when=EXISTING, values={**_GROW_TO, "chosen": ""})
     return template
 
 
-def _creation(fixed: dict[str, str]) -> tuple[Steps, Container]:
+def creation_template(fixed: dict[str, str]) -> tuple[Steps, Container]:
     """Add the steps that restore into a new cluster, and return them with the last one's container.
 
     Args:

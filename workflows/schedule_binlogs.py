@@ -5,8 +5,8 @@ from __future__ import annotations
 from hera.workflows import CronWorkflow
 from hera.workflows.models import TTLStrategy
 
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.orchestration.schedules.idle import IDLE_LABEL, SCHEDULE
 from workflows.building.scheduled import cron_workflow
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hera.workflows import CronWorkflow
 from hera.workflows.models import ConfigMapKeySelector, Parameter, ValueFrom
 
-from steps.cluster.spec.innodbcluster import GAME_DAY_LABEL
+from steps.cluster.model.labels import GAME_DAY_LABEL
 from workflows.building.scheduled import cron_workflow
 from workflows.start_game_days import SKIP
 

@@ -15,8 +15,8 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound, Unreachable
 from steps.clients.kube.workflows import OVER
-from steps.cluster.client import Kube, connect
-from steps.cluster.topology import Topology, read_topology
+from steps.cluster.model.client import Kube, connect
+from steps.cluster.state.topology import Topology, read_topology
 from steps.core.polling import poll
 from tiphys.local.api import client
 from tiphys.local.api.registry import KINDS

@@ -12,8 +12,8 @@ from steps.clients.kube import cordon
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
+from steps.cluster.model.credentials import root_credentials
 from steps.core.errors import StepError
 from tiphys.local.api.errors import ApiError
 

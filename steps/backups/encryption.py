@@ -25,7 +25,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from steps.backups.dump_format.layout import dumps, loads
+from steps.backups.documents import dumps, loads
 from steps.core.errors import BadParameters, StepError
 
 SCHEME = "AES-256-GCM"

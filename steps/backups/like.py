@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.source import Source, read_all
 from steps.backups.dump_format.source_settings import SourceSettings
 from steps.backups.loading.settings_plan import unapplied_settings
-from steps.cluster.client import Kube
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest
-from steps.cluster.spec.references import excessive_access
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest
+from steps.cluster.model.spec.references import excessive_access
+from steps.cluster.model.spec.source import SourceSpec
 from steps.core.declare import option
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import log

@@ -4,7 +4,7 @@ import re
 from itertools import pairwise
 
 from steps.runbooks.import_sql.reading.model import BadFile, Survey
-from steps.runbooks.import_sql.reading.tables import _KEYS, _NOT_A_COLUMN, _adapt_options
+from steps.runbooks.import_sql.reading.tables import KEYS, NOT_A_COLUMN, adapt_options
 from steps.runbooks.import_sql.reading.text import Text
 
 NEXT_VALUE = re.compile(r"AUTO_INCREMENT\b[\s=]*\d+", re.IGNORECASE)
@@ -18,7 +18,7 @@ def adapt_alter(text: Text, survey: Survey) -> None:
             raise BadFile("ALTER TABLE renames the table or moves its data. Create the table in its final form")
     for clause in text.cursor.rest().split():
         if clause.peek().word not in ("ADD", "MODIFY", "CHANGE", "DROP", "ALTER", "RENAME"):
-            _adapt_options(text, clause, survey)
+            adapt_options(text, clause, survey)
 
 
 def late_clauses(text: Text) -> list[str]:
@@ -26,7 +26,7 @@ def late_clauses(text: Text) -> list[str]:
     clauses = []
     for clause in text.cursor.rest().split():
         words = [token.word for token in clause.tokens] + [""] * 4
-        adds_key = words[0] == "ADD" and (words[1] in _KEYS or (words[1] == "CONSTRAINT" and words[3] in _KEYS))
+        adds_key = words[0] == "ADD" and (words[1] in KEYS or (words[1] == "CONSTRAINT" and words[3] in KEYS))
         adds_counter = words[0] == "MODIFY" and "AUTO_INCREMENT" in words
         if (
             not (adds_key or adds_counter or NEXT_VALUE.fullmatch(text.of(clause)))
@@ -43,7 +43,7 @@ def with_clauses(create: Text, clauses: list[str]) -> Text:
     text = _after_name(create.sql, create)
     body = text.cursor.rest()
     items = list(body.group().split())
-    columns = {item.peek().value.lower(): item for item in items if item.peek().word not in _NOT_A_COLUMN}
+    columns = {item.peek().value.lower(): item for item in items if item.peek().word not in NOT_A_COLUMN}
     end = body.peek(-1)
     changed: dict[str, str] = {}
     keys = counter = ""

@@ -1,6 +1,6 @@
 """Functions and constants of earlier releases that the current code does not use."""
 
-from steps.cluster.operator.names import SYSTEM_SCHEMAS
+from steps.cluster.model.operator.names import SYSTEM_SCHEMAS
 
 CODE_SQL = (
     f"SELECT CONCAT('view ', table_schema, '.', table_name), view_definition FROM information_schema.views"

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from steps.cluster.client import Kube
 from steps.cluster.locks.hold import HeldLock, hold_lock
-from steps.cluster.repair.plan import Outsider
+from steps.cluster.model.client import Kube
+from steps.cluster.operations.repair.plan import Outsider
 from steps.core import advice
 from steps.core.declare import option
 from steps.core.errors import Refused

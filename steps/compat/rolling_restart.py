@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from steps.cluster.locks.hold import lock_refusals
-from steps.cluster.restarts.restart import RestartEvent, reasons_not_to_restart
-from steps.cluster.restarts.restart_plan import Plan
-from steps.cluster.waiting import ClusterSnapshot
-from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered
+from steps.cluster.operations.restarts.restart import RestartEvent, reasons_not_to_restart
+from steps.cluster.operations.restarts.restart_plan import Plan
+from steps.cluster.state.waiting import ClusterSnapshot
+from steps.core.text import DRY_RUN, DRY_RUN_REFUSED, numbered
 from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement
 from steps.orchestration.frame.measured import NO_ROUTER
 from steps.orchestration.measured import MeasuredRun

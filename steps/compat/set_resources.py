@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from steps.cluster.restarts.restart import RestartEvent
+from steps.cluster.operations.restarts.restart import RestartEvent
 from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement
 from steps.orchestration.measured import MeasuredRun
 from steps.runbooks.set_resources.step import SetResourcesOutputs, outputs_of

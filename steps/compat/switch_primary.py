@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
 from steps.cluster.locks.cluster_lock import ClusterLock, locked_message, release
-from steps.cluster.primary import primary_session
-from steps.cluster.topology import Topology
+from steps.cluster.model.client import Kube
+from steps.cluster.state.primary import primary_session
+from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError, Temporary
 from steps.drills.workload.verification import clear_unless_diverged
 from steps.orchestration.frame.change import RELEASE_SECONDS

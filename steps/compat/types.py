@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 
 
 def as_cluster(value: Any) -> Any:

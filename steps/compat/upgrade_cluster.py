@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from steps.cluster.restarts.restart import RestartEvent
-from steps.core.report.text import wrapped
+from steps.cluster.operations.restarts.restart import RestartEvent
+from steps.core.text import wrapped
 from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement
 from steps.orchestration.measured import MeasuredRun
 

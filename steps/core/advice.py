@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
-from steps.core.report.text import WIDTH, wrapped
+from steps.core.text import WIDTH, wrapped
 
 NEXT = "next"
 """Name of the output."""
@@ -28,7 +28,7 @@ CLAIMS = tuple(CLAIMED)
 MAX_BYTES = 16_000
 """Size limit of the output. Argo stores each output three times in the Workflow object."""
 
-_CORRECT_THE_REQUEST = "Correct what the reason names, and start the run again."
+CORRECT_THE_REQUEST = "Correct what the reason names, and start the run again."
 
 _offered: list[Advice | None] = []
 
@@ -169,7 +169,7 @@ def _from_json(entry: dict[str, Any]) -> Advice:
     values = {**entry, "risk": Risk(entry["risk"])}
     if "cluster" in values:  # 0.5.0 added both keys, but omitted `waits` if it was false.
         values.setdefault("waits", False)
-    values.setdefault("generic", entry.get("manual") == _CORRECT_THE_REQUEST)  # 0.6.0 added the key.
+    values.setdefault("generic", entry.get("manual") == CORRECT_THE_REQUEST)  # 0.6.0 added the key.
     return Advice(**values)
 
 

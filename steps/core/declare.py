@@ -65,18 +65,17 @@ MAX_REASON_LENGTH = 1000
 Role = Literal["preflight", "change"]
 """A step that precedes the run's first change and only reads, or the step that makes the change."""
 
-_APPROVAL_CHECK = "steps.cluster.policy.protection:stops_for_approval"
+_APPROVAL_CHECK = "steps.cluster.model.policy.protection:stops_for_approval"
 """The check that a template can request for any step. It is loaded by name, because it needs a Kubernetes client."""
 MUTEXES = "TIPHYS_MUTEXES"
 """Environment variable with the mutexes for which the run has queued, as named in its declaration."""
 _ROLLBACK_WAIT = "steps.cluster.locks.queue:wait_for_rollback"
 RUNBOOK = "TIPHYS_RUNBOOK"
 """Environment variable with the name of the runbook whose output `next` the step writes."""
-_ON_STANDBY = "TIPHYS_ON_STANDBY"
+ON_STANDBY = "TIPHYS_ON_STANDBY"
 """Environment variable that passes a custom runbook's `on_standby` to its steps."""
-_STANDBY_CHECK = "steps.cluster._standby.role:refuse_standby"
+_STANDBY_CHECK = "steps.cluster.model.standby_role:refuse_standby"
 _FOLLOW_UP = "steps.orchestration.diagnosis.follow_up:follow_up"
-CORRECT_THE_REQUEST = advice._CORRECT_THE_REQUEST
 
 
 def parameter(help: str, *, is_global: bool = False, default: Any = dataclasses.MISSING) -> Any:
@@ -314,7 +313,7 @@ def _advice_after(command: StepCommand, values: dict[str, Any], error: StepError
 
 
 def _correction(error: str) -> advice.Advice:
-    return advice.Advice(reason=_one_line(error), manual=CORRECT_THE_REQUEST, generic=True)
+    return advice.Advice(reason=_one_line(error), manual=advice.CORRECT_THE_REQUEST, generic=True)
 
 
 def _one_line(reason: str) -> str:
@@ -332,7 +331,7 @@ def _wait_for_rollback(values: dict[str, Any]) -> None:
 def _refuse_standby(values: dict[str, Any]) -> None:
     """Refuse a fenced cluster, unless the runbook declares that it works on one. Exit handlers are not checked."""
     runbook = os.environ.get(RUNBOOK)
-    if not (runbook and values.get("namespace") and values.get("cluster")) or _ON_STANDBY in os.environ:
+    if not (runbook and values.get("namespace") and values.get("cluster")) or ON_STANDBY in os.environ:
         return
     if not (runbook in declarations() and declarations()[runbook].on_standby):
         resolve_name(_STANDBY_CHECK)(values["namespace"], values["cluster"], runbook)

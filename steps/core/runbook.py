@@ -147,7 +147,7 @@ def declarations() -> Mapping[str, Declaration]:
     return dict(sorted((module.RUNBOOK.name, module.RUNBOOK) for module in runbook_modules()))
 
 
-def _never_ends(template: str) -> bool:
+def is_endless(template: str) -> bool:
     return template in declarations() and declarations()[template].never_ends
 
 

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import math
 import threading
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
 
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.settings import is_switched_off
 from steps.core.errors import StepError
 from steps.core.log import log
+from steps.drills.facts import kill_switch_message, read_kill_switch
 from steps.drills.faults.evidence import Target
 from steps.drills.faults.fault import Fault
 from steps.drills.faults.samples import GroupSnapshot
-from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
 from steps.drills.options import DrillParameters
-from steps.drills.workload.attempts import Attempt
 
 WRITE_BUDGET_FACTOR, MIN_WRITE_LIMIT_SECONDS = 4.0, 120.0
 """The default abort limit for write downtime is four times the downtime budget, but at least 120 seconds."""
@@ -130,12 +130,6 @@ class AbortLimits:
             if now >= timeout_at:
                 return f"the group had no primary for {duration:.0f} s when the recovery timeout expired"
         return ""
-
-
-def last_acknowledged(clients: Iterable[Sequence[Attempt]]) -> float | None:
-    """Return the time of the last acknowledged write of any client, or None if there was none."""
-    ends = (next((a.end for a in reversed(attempts) if a.served), None) for attempts in clients)
-    return max((end for end in ends if end is not None), default=None)
 
 
 StopReason = Callable[[], str]

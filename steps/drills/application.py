@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core.errors import BadParameters
 from steps.drills.options import APP_URL_ANNOTATION, DrillOptions
 from steps.drills.workload.app_endpoint import AppEndpoint, find_app_endpoint

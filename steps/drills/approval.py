@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from steps.cluster.policy import answered_run, approved_plan
+from steps.cluster.model.policy import answered_run, approved_plan
 from steps.core.declare import option, step
 from steps.core.errors import Refused
 

@@ -2,70 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, field
-
 from steps.clients.kube.kubectl import kubectl
-from steps.cluster.client import Kube
-from steps.cluster.cluster_set import ClusterSet
-from steps.cluster.credentials import root_credentials
-from steps.cluster.divergence import MemberComparison, compare_members
-from steps.cluster.locks.cluster_lock import ClusterLock, locked_message, read
-from steps.cluster.migration.record import move_refusals
-from steps.cluster.policy.declared import read_declarations
-from steps.cluster.policy.production import is_production
-from steps.cluster.policy.settings import SETTINGS
-from steps.cluster.policy.settings import is_switched_off as is_switched_off
-from steps.cluster.topology import Topology
-from steps.cluster.waiting import read_settled_cluster
+from steps.cluster.locks.cluster_lock import locked_message, read
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.labels import DRILLS_LABEL
+from steps.cluster.model.move_record import move_refusals
+from steps.cluster.model.policy.declared import read_declarations
+from steps.cluster.model.policy.settings import SETTINGS, is_switched_off
+from steps.cluster.state.divergence import compare_members
+from steps.cluster.state.waiting import read_settled_cluster
 from steps.core.errors import Refused
-from steps.core.report.text import DRY_RUN
+from steps.core.text import DRY_RUN
+from steps.drills.facts import DrillFacts, kill_switch_message, read_kill_switch
 from steps.drills.faults.fault import Fault, FaultContext
-
-ALLOWED_LABEL = "tiphys.dev/drills"
-ENVIRONMENT_LABEL = "tiphys.dev/environment"
-
-
-@dataclass(frozen=True)
-class DrillFacts:
-    """The inputs of the safety checks.
-
-    Attributes:
-        drills: Value of the `drills` key in ConfigMap tiphys-settings, or None if the key is missing.
-        routers_wanted: Number of Routers in the cluster's spec.
-        lock: The current cluster lock, if any.
-        allow_outage: Whether the user allowed faults that stop the whole cluster.
-        pending: Descriptions of the operations that the operator has pending on the servers.
-        comparison: Result of comparing the members' data.
-        declared_refusal: Reason why ConfigMap tiphys-clusters prevents drills, or empty.
-    """
-
-    cluster: str
-    workflow: str
-    labels: dict[str, str]
-    drills: str | None
-    topology: Topology
-    routers_ready: int
-    routers_wanted: int
-    lock: ClusterLock | None = None
-    allow_outage: bool = False
-    pending: Sequence[str] = ()
-    comparison: MemberComparison = field(default_factory=MemberComparison)
-    declared_refusal: str = ""
-    cluster_set: ClusterSet = field(default_factory=ClusterSet)
-    namespace: str = ""
-
-    @property
-    def production(self) -> bool:
-        """Whether this is a production cluster, on which drills require approval."""
-        return is_production(self.labels)
-
-
-def kill_switch_message(drills: str | None) -> str:
-    """Describe the kill switch's value, noting whether it is invalid."""
-    value = (drills or "").strip().lower()
-    explanation = "" if value == "off" else f"; {drills!r} is neither on nor off, and is treated as off"
-    return f"drills are disabled by the kill switch (ConfigMap {SETTINGS}, drills: {drills!r}{explanation})"
 
 
 def refusals(facts: DrillFacts, fault: Fault) -> list[str]:  # noqa: C901
@@ -74,12 +24,12 @@ def refusals(facts: DrillFacts, fault: Fault) -> list[str]:  # noqa: C901
     reasons = facts.cluster_set.replica_refusals(cluster, "the test clients cannot write: drill the primary cluster")
     if facts.declared_refusal:
         reasons.append(facts.declared_refusal)
-    elif facts.labels.get(ALLOWED_LABEL) != "allowed":
-        label = facts.labels.get(ALLOWED_LABEL)
-        label_text = f"has no label {ALLOWED_LABEL}" if label is None else f"has label {ALLOWED_LABEL} {label!r}"
+    elif facts.labels.get(DRILLS_LABEL) != "allowed":
+        label = facts.labels.get(DRILLS_LABEL)
+        label_text = f"has no label {DRILLS_LABEL}" if label is None else f"has label {DRILLS_LABEL} {label!r}"
         reasons.append(
             f"cluster {cluster} does not allow drills (it {label_text}, expected 'allowed'): run "
-            + kubectl(f"label innodbcluster {cluster} {ALLOWED_LABEL}=allowed")
+            + kubectl(f"label innodbcluster {cluster} {DRILLS_LABEL}=allowed")
         )
     if is_switched_off(facts.drills):
         reasons.append(f"{kill_switch_message(facts.drills)}: set it to 'on'")
@@ -129,7 +79,7 @@ def describe_plan(facts: DrillFacts, fault: Fault, action: str, *, dry_run: bool
     remaining = expected - fault.members_lost(topology)
     outage = ", so this is an outage, which allow-outage permits" if fault.outage else ""
     checks = [
-        f"the cluster is labelled {ALLOWED_LABEL}=allowed",
+        f"the cluster is labelled {DRILLS_LABEL}=allowed",
         f"the kill switch (ConfigMap {SETTINGS}) allows drills",
         f"the group is fully ONLINE ({topology.summary()})",
         f"the fault leaves {remaining} of {expected} servers and quorum requires {expected // 2 + 1}{outage}",
@@ -141,13 +91,6 @@ def describe_plan(facts: DrillFacts, fault: Fault, action: str, *, dry_run: bool
     approval = " The drill requires approval because this is a production cluster." if facts.production else ""
     opening = f"{DRY_RUN} Plan for" if dry_run else "Plan for"
     return f"{opening} cluster {facts.cluster}: {action}.{approval} Checked: {'; '.join(checks)}."
-
-
-def read_kill_switch(kube: Kube) -> str | None:
-    """Return the value of the kill switch, or None if it is not set."""
-    settings = kube.find("configmaps", SETTINGS) or {}
-    value = (settings.get("data") or {}).get("drills")
-    return None if value is None else str(value)
 
 
 def read_facts(

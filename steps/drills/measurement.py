@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.topology import Member, View
+from steps.cluster.state.topology import Member, View
 from steps.core.declare import artifact, parameter
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log

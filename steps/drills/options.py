@@ -8,8 +8,8 @@ from urllib.parse import urlsplit
 
 import click
 
-from steps.cluster._switching import rules as switching
-from steps.cluster.options import RunOptions
+from steps.cluster.model.options import RunOptions
+from steps.cluster.operations.switching import rules as switching
 from steps.core.declare import option, option_field
 from steps.core.parameters import Text
 from steps.drills.faults.registry import FAULTS

@@ -16,23 +16,24 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict, fields, replace
 
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, SERVER_PORT, require_verified_router, session
-from steps.cluster import ledger as ledger_table
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.client import Kube
-from steps.cluster.events.handover import keeping_events
-from steps.cluster.join_guard import guarding_joins
 from steps.cluster.locks import cluster_lock, journal
-from steps.cluster.locks._history import HistoryStore
+from steps.cluster.locks.history import HistoryStore
 from steps.cluster.locks.hold import acquire_lock
+from steps.cluster.model.client import Kube
+from steps.cluster.operations.event_handover import keeping_events
+from steps.cluster.operations.join_guard import guarding_joins
+from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state import ledger as ledger_table
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.outputs import report_unchanged
-from steps.drills.abort_limits import AbortLimits, KillSwitch, StopReason, last_acknowledged, recovery_timeout
+from steps.drills.abort_limits import AbortLimits, KillSwitch, StopReason, recovery_timeout
 from steps.drills.application import application_of
+from steps.drills.facts import DrillFacts
 from steps.drills.faults.evidence import Evidence, Proof, Target
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.samples import GroupSnapshot, GroupViewAggregator
-from steps.drills.guards import DrillFacts, require_safe
+from steps.drills.guards import require_safe
 from steps.drills.injection import Injection
 from steps.drills.measurement import Measurement
 from steps.drills.options import DrillParameters, MeasureOptions
@@ -48,7 +49,14 @@ from steps.drills.target import (
 )
 from steps.drills.workload import http_clients
 from steps.drills.workload.app_endpoint import AppEndpoint
-from steps.drills.workload.attempts import STEADY_LIMIT_SECONDS, Attempt, Outcome, steady_since, unsteady
+from steps.drills.workload.attempts import (
+    STEADY_LIMIT_SECONDS,
+    Attempt,
+    Outcome,
+    last_acknowledged,
+    steady_since,
+    unsteady,
+)
 from steps.drills.workload.backlog import describe_backlog
 from steps.drills.workload.clock import Clock, Heartbeat, short_switch_interval
 from steps.drills.workload.http_summary import as_attempts

@@ -7,8 +7,8 @@ import threading
 from collections.abc import Callable
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Connection, Credentials, close, connect, query
-from steps.cluster.client import Kube
-from steps.cluster.topology import query_view
+from steps.cluster.model.client import Kube
+from steps.cluster.state.topology import query_view
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.drills.faults.samples import ROUTER_CONTAINER, SERVER_CONTAINER, MemberSample, PodSample, pod_sample

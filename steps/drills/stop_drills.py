@@ -8,8 +8,8 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, Unreachable
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import has_not_started, is_over
-from steps.cluster.client import Kube
-from steps.cluster.spec.innodbcluster import GAME_DAY_LABEL
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import GAME_DAY_LABEL
 from steps.core.log import log
 from steps.core.polling import poll
 

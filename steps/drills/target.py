@@ -11,9 +11,9 @@ from typing import Any
 import mysql.connector
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
-from steps.cluster.cluster_set import read_cluster_set
-from steps.cluster.operator.diagnostics import ROUTER_ATTRIBUTES_SQL, ROUTER_VERSIONS_SQL
-from steps.cluster.topology import Member, Topology
+from steps.cluster.model.operator.diagnostics import ROUTER_ATTRIBUTES_SQL, ROUTER_VERSIONS_SQL
+from steps.cluster.state.cluster_set import read_cluster_set
+from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import Refused, Temporary
 from steps.drills.faults.evidence import Target
 from steps.drills.faults.fault import Fault, FaultContext

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from steps.cluster import client
-from steps.cluster.restarts.soundness import warn_of_unsound_members
+from steps.cluster.model import client
+from steps.cluster.operations.restarts.soundness import warn_of_unsound_members
 from steps.core.declare import artifact, input_file, parameter, step, target_options
 from steps.core.errors import BadParameters
 from steps.core.outputs import outputs_folder

@@ -21,13 +21,13 @@ from steps.backups.dump_format.source_settings import read_settings
 from steps.backups.loading.grants import allow_partial_revokes, split_grant
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query, refuses_statement
-from steps.cluster.client import Kube
-from steps.cluster.config.native_password import NATIVE_PASSWORD
-from steps.cluster.migration.record import Move, update
-from steps.cluster.operator.accounts import drop_statement, is_internal
+from steps.cluster.model.client import Kube
+from steps.cluster.model.config.native_password import NATIVE_PASSWORD
+from steps.cluster.model.move_record import Move, update
+from steps.cluster.state.operator.accounts import drop_statement, is_internal
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.migration.obstacle import Obstacle
 from steps.migration.source import Schemas
 

@@ -12,12 +12,12 @@ from steps.backups.dump_format.ddl_reader import blank_quoted
 from steps.backups.dump_format.source_settings import RESULTS
 from steps.backups.scratch.likeness import SESSION_DEFAULTS
 from steps.clients.mysql.connection import Connection, literal, query, quoted
-from steps.cluster.function_calls import Call, missing_calls, read_programs, read_routines
-from steps.cluster.operator.accounts import sql_command
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.state.function_calls import Call, missing_calls, read_programs, read_routines
+from steps.cluster.state.operator.accounts import sql_command
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import manual
-from steps.core.report.text import join_names, sentence
 from steps.core.submission import submit
+from steps.core.text import join_names, sentence
 from steps.migration.blocker import Blocker
 from steps.migration.obstacle import FUNCTIONS, SERVER_VARIABLES, TIME_ZONE, Obstacle
 from steps.migration.provider import setting_obstacle

@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace
 
 from steps.clients.kube.pods import name_of
-from steps.cluster.operator.accounts import sql_command
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.state.operator.accounts import sql_command
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import Advice, manual
-from steps.core.report.text import capitalized, sentence
+from steps.core.text import capitalized, sentence
 
 ON_SOURCE = "run on the source"
 

@@ -24,12 +24,12 @@ from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster._stop_replica import stop_replica
-from steps.cluster.client import Kube
+from steps.clients.mysql.stop_replica import stop_replica
 from steps.cluster.locks.cluster_lock import now
-from steps.cluster.migration.record import Move, update
-from steps.cluster.migration.status import CHANNEL, FOR_CHANNEL, Position, Status, read_status
-from steps.cluster.restores.recovery import remove_channel
+from steps.cluster.model.client import Kube
+from steps.cluster.model.move_record import Move, update
+from steps.cluster.state.move_channel import CHANNEL, FOR_CHANNEL, Position, Status, read_status
+from steps.cluster.state.restores.recovery import remove_channel
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.polling import poll

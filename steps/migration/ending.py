@@ -9,20 +9,20 @@ from contextlib import contextmanager
 import mysql.connector
 
 from steps.backups.loading.disabled_events import alter_event, read_events
-from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
-from steps.backups.loading.stranded_servers import release_servers
+from steps.backups.restoring.primary import find_primary
+from steps.backups.restoring.stranded_servers import release_servers
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.record import ClusterLock, read_annotation
-from steps.cluster.migration.record import Move, Phase, active_move, last_move, update
-from steps.cluster.migration.status import CHANNEL
-from steps.cluster.restores.recovery import remove_channel
-from steps.cluster.topology import Topology, read_topology, server_addresses
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.move_record import Move, Phase, active_move, last_move, update
+from steps.cluster.state.move_channel import CHANNEL
+from steps.cluster.state.restores.recovery import remove_channel
+from steps.cluster.state.topology import Topology, read_topology, server_addresses
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.migration.accounts import pairs, set_locked
 from steps.migration.channel import exclusive, open_channel
 from steps.migration.source import SourceServer

@@ -8,13 +8,13 @@ from ipaddress import ip_address, ip_network
 
 from steps.backups.dump_format.ddl_writer import sql_account
 from steps.clients.mysql.connection import Connection, query
-from steps.cluster.migration.record import Move
-from steps.cluster.topology import server_addresses
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.model.move_record import Move
+from steps.cluster.state.topology import server_addresses
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.errors import BadParameters
 from steps.core.parameters import Text
-from steps.core.report.text import join_names
 from steps.core.submission import submit
+from steps.core.text import join_names
 from steps.migration.accounts import Account, Accounts
 from steps.migration.blocker import Blocker
 from steps.migration.obstacle import LOGINS, Obstacle
@@ -37,10 +37,10 @@ def parse_host_map(text: str) -> dict[str, str]:
 
 
 def login_obstacles(source: Connection, accounts: Accounts, move: Move, cluster: ClusterSnapshot) -> Iterator[Obstacle]:
-    yield from map(Obstacle._from_blocker, _login_blockers(source, accounts, move, cluster))
+    yield from map(Obstacle._from_blocker, login_blockers(source, accounts, move, cluster))
 
 
-def _login_blockers(source: Connection, accounts: Accounts, move: Move, cluster: ClusterSnapshot) -> Iterator[Blocker]:
+def login_blockers(source: Connection, accounts: Accounts, move: Move, cluster: ClusterSnapshot) -> Iterator[Blocker]:
     # Without Routers, the servers' addresses show which network the pods are in.
     routers = list(server_addresses(cluster.routers or cluster.servers).values())
     copied = [account for account in accounts.unlock if account in accounts.wanted]

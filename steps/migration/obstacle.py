@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import Advice
 from steps.migration.blocker import ON_SOURCE, Blocker, split_blockers
 

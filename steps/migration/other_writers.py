@@ -11,7 +11,7 @@ from mysql.connector import errorcode
 
 from steps.clients.mysql.connection import Connection, query
 from steps.core.polling import poll
-from steps.core.report.text import counted, join_names
+from steps.core.text import counted, join_names
 from steps.migration.accounts import Account, Accounts, unmanaged_users, with_grantees, with_lock
 from steps.migration.obstacle import Obstacle
 from steps.migration.source import is_replica, read_privileges
@@ -21,7 +21,7 @@ PASSING_SECONDS = 2
 
 _EXEMPTING = re.compile(r"GRANT [\w, ]*\b(SUPER|CONNECTION_ADMIN)\b")
 _CHANNELS = "SELECT CAST(channel_name AS CHAR) FROM mysql.slave_master_info WHERE host NOT IN ('', '<NULL>')"
-_UNBOUND_ACCOUNTS = """
+UNBOUND_ACCOUNTS = """
 SELECT CONCAT(user, '@', host) FROM mysql.user WHERE super_priv = 'Y'
 UNION SELECT CONCAT(user, '@', host) FROM mysql.global_grants WHERE priv = 'CONNECTION_ADMIN'
 """
@@ -63,13 +63,13 @@ def find_other_writers(source: Connection, accepted_users: Collection[str] = ())
     about_prepared = ""
     # An XA transaction that has written can be prepared and committed even with super_read_only.
     # Read the open ones first, so that one that is prepared meanwhile is not missed.
-    if unprepared := _lasting(lambda: set(query(source, _OPEN_XA))):
+    if unprepared := lasting_rows(lambda: set(query(source, _OPEN_XA))):
         transactions = counted(len(unprepared), "open XA transaction")
         obstacles.append(f"the source has {transactions}: let the application end each one")
     if not query(source, "SELECT @@performance_schema")[0][0]:
         unchecked.append("Open XA transactions were not checked, because performance_schema is off.")
     try:
-        prepared = _lasting(lambda: set(query(source, "XA RECOVER CONVERT XID")))
+        prepared = lasting_rows(lambda: set(query(source, "XA RECOVER CONVERT XID")))
     except mysql.connector.Error as error:
         if error.errno not in (errorcode.ER_XAER_RMERR, errorcode.ER_SPECIFIC_ACCESS_DENIED_ERROR):
             raise
@@ -132,14 +132,14 @@ def _other_servers(source: Connection) -> Iterator[str]:
 
 def _unbound_users(source: Connection) -> set[str]:
     """Return the users with a session that can write in spite of `read_only`, except for those of the provider."""
-    accounts = with_grantees(source, {name for (name,) in query(source, _UNBOUND_ACCOUNTS)})
+    accounts = with_grantees(source, {name for (name,) in query(source, UNBOUND_ACCOUNTS)})
     all_users = {user for (user,) in query(source, "SELECT CAST(user AS CHAR) FROM mysql.user")}
     users = unmanaged_users(all_users) & {name.rpartition("@")[0] for name in accounts}
-    sessions = _lasting(lambda: {session for session in query(source, _SESSIONS) if session[1] in users})
+    sessions = lasting_rows(lambda: {session for session in query(source, _SESSIONS) if session[1] in users})
     return {user for _, user in sessions}
 
 
-def _lasting(read: Callable[[], set[tuple[str, ...]]]) -> set[tuple[str, ...]]:
+def lasting_rows(read: Callable[[], set[tuple[str, ...]]]) -> set[tuple[str, ...]]:
     """Return the rows that `read` keeps returning for `PASSING_SECONDS`."""
     rows = read()
     for _ in poll(PASSING_SECONDS, interval=0.1):

@@ -12,17 +12,17 @@ from steps.backups.dump_format.source import FolderSource
 from steps.backups.dump_format.source_settings import read_settings
 from steps.backups.dumping.dump import DumpOptions, write_definitions
 from steps.backups.loading import extensions
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.missing import MissingObject, read_missing
-from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
+from steps.backups.restoring.primary import find_primary
 from steps.backups.scratch import cluster as scratch_cluster
 from steps.backups.scratch.likeness import copy_settings, copy_time_zones
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.clients.mysql.connection import query
-from steps.cluster.client import Kube
 from steps.cluster.locks import journal
-from steps.cluster.restores.state import read_restores
+from steps.cluster.model.client import Kube
+from steps.cluster.state.restores.state import read_restores
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.migration.source import Schemas, SourceServer

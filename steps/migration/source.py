@@ -17,9 +17,9 @@ from steps.backups.dumping.snapshot import Snapshot, binlog_status_sql, take_sna
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.tls import SETTING, Trust, is_required, verifying_context
-from steps.cluster.client import Kube
-from steps.cluster.migration.record import Move
-from steps.cluster.migration.status import Position
+from steps.cluster.model.client import Kube
+from steps.cluster.model.move_record import Move
+from steps.cluster.state.move_channel import Position
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log
 

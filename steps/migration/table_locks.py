@@ -5,7 +5,7 @@ from __future__ import annotations
 from steps.clients.mysql.connection import Connection, query
 from steps.core.log import log
 from steps.core.polling import poll
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 
 WAIT_SECONDS = 30
 

@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.workflows import arguments_of as arguments_of
-from steps.clients.kube.workflows import instance_labels, is_over, nodes_of
-from steps.clients.kube.workflows import template_of as template_of
+from steps.clients.kube.workflows import arguments_of, instance_labels, is_over, nodes_of
 from steps.core.parameters import spelling
 
 TRIGGER_LABEL, CLUSTER_LABEL, TEMPLATE_LABEL = "tiphys.dev/trigger", "tiphys.dev/cluster", "tiphys.dev/template"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from steps.cluster.restarts.restart import RestartEvent
-from steps.cluster.restarts.restart_plan import Plan
+from steps.cluster.operations.restarts.restart import RestartEvent
+from steps.cluster.operations.restarts.restart_plan import Plan
 from steps.core.declare import parameter
 from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement
 

@@ -6,8 +6,8 @@ import json
 from contextlib import suppress
 from typing import Any
 
-from steps.cluster.client import Kube
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 
 RECORDS = "tiphys-automation"
 """Name of the ConfigMap. Its keys are SUBJECT.CLUSTER."""

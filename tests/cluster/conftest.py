@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from steps.clients.kube import cordon
-from steps.cluster.client import Kube, connect
+from steps.cluster.model.client import Kube, connect
 from tests.cluster.real import NAMESPACE, RUN_LABEL, CommandFailed, Object, Real, RecordDrain, wait_for
 
 KUBECONFIG = "TIPHYS_E2E_KUBECONFIG"

@@ -11,8 +11,8 @@ import pytest
 
 from steps.clients.kube import cordon
 from steps.clients.kube.errors import Forbidden
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
+from steps.cluster.model.client import Kube
 from steps.core.errors import Refused
 from steps.drills.faults.drain.fault import NAME, uncordon_all
 from steps.orchestration.rollback.step import roll_back_run

@@ -12,8 +12,8 @@ import pytest
 from steps.clients.kube import cordon
 from steps.clients.kube.pods import why_not_ready
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import CLUSTER_LABEL, Kube
-from steps.cluster.topology import Member, Topology
+from steps.cluster.model.client import CLUSTER_LABEL, Kube
+from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError
 from steps.drills.faults.drain.eviction import (
     FINISHED,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 
 from steps.clients.kube import cordon
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.drills.faults.drain.eviction import Policy, decide, describe_remaining, drain, drain_timeout, pods_on
 from tests.cluster.real import HOSTNAME, NAMESPACE, RUN_LABEL, Real, RecordDrain, uids, wait_for
 from tests.cluster.workloads import budget, pod_spec, workload

@@ -14,7 +14,7 @@ from functools import cached_property
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.tokens import Name
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from tiphys.binlogs.filters import ChangeFilter
 from tiphys.binlogs.members import Member
 from tiphys.binlogs.summary import Change, Summary

@@ -9,7 +9,7 @@ from steps.backups.binlogs.archive.documents import iso
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.binlog.rows import ROW_EVENTS
 from steps.clients.mysql.name_pattern import suggestion
-from steps.core.report.text import counted
+from steps.core.text import counted
 from tiphys.binlogs.remedies import command_lines
 from tiphys.binlogs.shortlist import Omitted, Shortlist
 from tiphys.binlogs.summary import Change, Summary

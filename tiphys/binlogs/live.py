@@ -11,9 +11,9 @@ from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.resource import Cluster as InnoDBCluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.resource import Cluster as InnoDBCluster
 from steps.core.polling import poll
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import NotFound

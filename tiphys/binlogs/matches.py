@@ -7,7 +7,7 @@ from datetime import datetime
 
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.gtid import Gtid, GtidSet
-from steps.core.report.text import counted
+from steps.core.text import counted
 from steps.runbooks.undo_transaction.step import GTIDS
 from tiphys.binlogs.remedies import Remedy, can_be_undone, shell_word
 from tiphys.binlogs.summary import Summary

@@ -13,9 +13,9 @@ from steps.clients.mysql.binlog.stream import request_binlog
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import wait_for_gtids
-from steps.cluster.client import CLUSTER_LABEL, NO_REPLICA
-from steps.cluster.resource import Cluster as InnoDBCluster
-from steps.cluster.topology import query_view
+from steps.cluster.model.client import CLUSTER_LABEL, NO_REPLICA
+from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.cluster.state.topology import query_view
 from steps.core.errors import StepError
 from steps.core.timestamps import EPOCH
 from tiphys.clients.cluster import Cluster

@@ -13,7 +13,7 @@ from rich.cells import cell_len
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.tokens import Name
-from steps.core.report.text import WIDTH
+from steps.core.text import WIDTH
 from tiphys.binlogs.filters import ROW_KINDS
 from tiphys.binlogs.summary import Summary
 from tiphys.binlogs.text import wrap

@@ -20,7 +20,7 @@ from itertools import chain, zip_longest
 from typing import NamedTuple, TypeVar
 
 from steps.clients.mysql.tokens import Name
-from steps.cluster.join_guard import VIEW
+from steps.cluster.state.join_guard import VIEW
 from tiphys.binlogs.filters import ChangeFilter
 from tiphys.binlogs.summary import Change, Summary
 

@@ -10,7 +10,7 @@ from rich.cells import cell_len, chop_cells
 from steps.backups.binlogs.archive.documents import iso
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.tokens import Name
-from steps.core.report.text import WIDTH, counted
+from steps.core.text import WIDTH, counted
 from tiphys.binlogs.cells import Bare, Value
 from tiphys.binlogs.listing import change_lines, transaction_values
 from tiphys.binlogs.row_search import RowSearch, ShownRow

@@ -14,9 +14,9 @@ from steps.backups.mirror.location import Location
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
-from steps.cluster.policy.own_keys import effective_labels
-from steps.cluster.resource import Cluster as InnoDBCluster
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.model.policy.own_keys import effective_labels
+from steps.cluster.model.resource import Cluster as InnoDBCluster
 from tiphys.binlogs.cascades import CascadeWarnings
 from tiphys.binlogs.ddl_log import Place
 from tiphys.binlogs.definitions import Definitions

@@ -7,7 +7,7 @@ import textwrap
 
 from rich.cells import chop_cells
 
-from steps.core.report.text import WIDTH
+from steps.core.text import WIDTH
 
 
 def wrap(text: str, first: str = "", rest: str | None = None) -> list[str]:

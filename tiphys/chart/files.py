@@ -13,8 +13,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.orchestration.notify.settings import NOTIFY_SECRET
-from tiphys.chart import schema
-from tiphys.install import images, kustomize, parts, shared_bus
+from tiphys.install import images, kustomize, parts, schema, shared_bus
 
 FOLDER = "../../charts/tiphys"
 """Location of the chart, relative to manifests/base."""

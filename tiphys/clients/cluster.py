@@ -17,7 +17,7 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.kube.bodies import decode_secret, parse_status, without_empty
 from steps.clients.kube.connection import READ_SECONDS, Connection, NoAnswer, read_body
-from steps.cluster.client import RESOURCES
+from steps.cluster.model.client import RESOURCES
 from tiphys.errors import Busy, Conflict, Forbidden, NotFound, ToolError, Unreachable
 from tiphys.local.process.settings import NAMESPACE, Settings
 from tiphys.suggest import nearest

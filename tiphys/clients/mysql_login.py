@@ -8,9 +8,9 @@ from typing import cast
 from steps.clients.mysql import tls
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.settings import CONFIG_MAP
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.resource import Cluster as InnoDBCluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.resource import Cluster as InnoDBCluster
 from steps.core.errors import StepError
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import NotFound, ToolError

@@ -5,8 +5,12 @@ from __future__ import annotations
 import contextlib
 import copy
 import json
+import signal
+import sys
 import threading
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
@@ -187,3 +191,19 @@ def without_server_fields(obj: Object) -> Object:
     for key in ("managedFields", "resourceVersion", "uid", "creationTimestamp", "generation", "selfLink"):
         cleaned["metadata"].pop(key, None)
     return cleaned
+
+
+@contextmanager
+def temporary_pod(kube: Kube, pod: Object) -> Iterator[None]:
+    """Create a pod, and delete it when the block ends, also on Ctrl-C or SIGTERM."""
+    is_main = threading.current_thread() is threading.main_thread()
+    previous = signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number)) if is_main else None
+    try:
+        kube.create(pod)
+        yield
+    finally:
+        if is_main:
+            signal.signal(signal.SIGTERM, previous)
+        # Clean up even if the create request failed, because the pod may have been created anyway.
+        if kube.find(pod) is not None:
+            kube.delete(pod)

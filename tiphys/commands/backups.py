@@ -155,8 +155,8 @@ def show_backup(
     can be `latest` if you also pass --cluster.
     """
     from steps.backups.catalog.listing import read_catalog
-    from steps.backups.catalog.manifest import MANIFEST, Manifest
     from steps.backups.dump_format.layout import backup_prefix
+    from steps.backups.dump_format.manifest import MANIFEST, Manifest
     from tiphys.binlogs.status import span_text, span_values
     from tiphys.clients.location import location_of, open_location
     from tiphys.runs.backups import page, values_of
@@ -217,8 +217,8 @@ def _installation(cluster: Cluster) -> str:
 def _decisions(cluster: Cluster, bucket: Bucket, catalog: Catalog, location: Location) -> dict[str, Decision]:
     from steps.backups.catalog.leases import active_leases
     from steps.backups.catalog.retention import Decision
+    from tiphys.clients.declared import clusters_with_declared
     from tiphys.runs.backups import decisions
-    from tiphys.runs.declared import clusters_with_declared
 
     if location.parameters:
         reasons = ("this namespace's prune-backups does not apply to it",)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from steps.core.report.text import counted
+from steps.core.text import counted
 from tiphys.binlogs.text import wrap
 from tiphys.binlogs.window import DEFAULT_WINDOW, parse_window
 from tiphys.clients.cluster import Cluster

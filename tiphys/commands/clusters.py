@@ -29,7 +29,7 @@ def clusters(cluster: Cluster, everywhere: bool, as_json: bool, endpoint: str | 
 
     With NAME, show the members of that cluster, what protects it, and how to turn on what is off.
     """
-    from steps.core.report.text import wrapped
+    from steps.core.text import wrapped
     from tiphys.fleet.survey import survey
     from tiphys.fleet.table import lines
 

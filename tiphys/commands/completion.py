@@ -32,7 +32,7 @@ def _clusters(cluster: Cluster, *_: object) -> list[str]:
 
 
 def _parameters(cluster: Cluster, context: click.Context, typed: str) -> list[str]:
-    from tiphys.runs.rules import rules_by_parameter
+    from tiphys.argo.rules import rules_by_parameter
 
     # Click has not assigned the arguments yet if the command line ends with an option that lacks its value.
     runbook = context.params.get("template") or next(iter(context.args), "")

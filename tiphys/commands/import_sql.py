@@ -8,11 +8,11 @@ from pathlib import Path
 import click
 
 from steps.clients.kube.workflows import instance_labels
+from tiphys.argo.arguments import workflow
 from tiphys.clients.cluster import Cluster
 from tiphys.commands.backups import endpoint_option
 from tiphys.commands.runs import checked_values, cluster_options, wait
 from tiphys.errors import ToolError
-from tiphys.runs.arguments import workflow
 
 TEMPLATE = "import-sql"
 

@@ -103,7 +103,7 @@ def parse_values(file: IO[str] | None) -> str:
     """Return the content of the file of `--values` as JSON, or "" if the option was omitted."""
     import yaml
 
-    from tiphys.chart import schema
+    from tiphys.install import schema
 
     if file is None:
         return ""

@@ -30,8 +30,8 @@ def test(cluster: Cluster, timeout: float) -> None:
     from steps.core.polling import poll
     from steps.orchestration.manifest import TRIGGER_LABEL
     from steps.orchestration.notify.run import TEST_TEMPLATE, Run
+    from tiphys.argo.arguments import workflow
     from tiphys.errors import ToolError
-    from tiphys.runs.arguments import workflow
 
     labels = {TRIGGER_LABEL: "submit", **instance_labels(cluster.template(TEST_TEMPLATE))}
     run = cluster.create_workflow(workflow(TEST_TEMPLATE, {}, name=None, labels=labels))

@@ -16,11 +16,11 @@ import click
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import instance_labels
 from steps.core.polling import poll
+from tiphys.argo.arguments import declared, errors_by_rules, scheduled, workflow
+from tiphys.argo.nodes import phase_of
 from tiphys.clients.cluster import Cluster, address, is_internal
 from tiphys.commands import completion
 from tiphys.errors import Forbidden, NotFound, ToolError
-from tiphys.runs.arguments import declared, errors_by_rules, scheduled, workflow
-from tiphys.runs.nodes import phase_of
 from tiphys.runs.wrapping import fitted
 
 if TYPE_CHECKING:
@@ -355,7 +355,7 @@ def _check_parameters(
     cluster: Cluster, template: str | None, pairs: Iterable[str], schedule: Object | None = None
 ) -> tuple[str, dict[str, str], dict[str, Parameter]]:
     """Validate the parameters, and return the template name, the parameter values and their validation rules."""
-    from tiphys.runs.rules import rules_by_parameter
+    from tiphys.argo.rules import rules_by_parameter
 
     values = _parse_parameters(pairs)
     if template is None:

@@ -15,17 +15,17 @@ import click
 
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials
-from steps.cluster._activity.model import MemberActivity, Session
-from steps.cluster._activity.read import PodAddress, activity_session, query_activity, within_limit
-from steps.cluster._stalls.cures import Cures
-from steps.cluster._stalls.findings import judge_sessions, judge_shortages
-from steps.cluster._stalls.screen import screen
-from steps.cluster._stalls.waits import find_pileups
-from steps.cluster.client import CLUSTER_LABEL, NO_REPLICA
 from steps.cluster.health.finding import CRITICAL, Finding, advice_of
-from steps.cluster.resource import Cluster as InnoDBCluster
+from steps.cluster.health.stalls.cures import Cures
+from steps.cluster.health.stalls.findings import judge_sessions, judge_shortages
+from steps.cluster.health.stalls.screen import screen
+from steps.cluster.health.stalls.waits import find_pileups
+from steps.cluster.model.client import CLUSTER_LABEL, NO_REPLICA
+from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.cluster.state.activity.model import MemberActivity, Session
+from steps.cluster.state.activity.read import PodAddress, activity_session, query_activity, within_limit
 from steps.core import advice
-from steps.core.report.text import wrapped
+from steps.core.text import wrapped
 from steps.core.threads import map_in_threads
 from tiphys.clients.cluster import Cluster, safe
 from tiphys.clients.mysql_login import root_login

@@ -15,7 +15,7 @@ import click
 from rich.console import Console
 from rich.progress import Progress, SpinnerColumn, TimeElapsedColumn
 
-from steps.core.report.text import WIDTH
+from steps.core.text import WIDTH
 
 INDENT = "   "
 COLORS = {"PASS": "green", "FAIL": "red"}

@@ -15,13 +15,13 @@ from urllib3.exceptions import HTTPError
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import OVER
 from steps.core.polling import poll
+from tiphys.argo.arguments import workflow
+from tiphys.argo.nodes import outputs_of, phase_of, rows, waits_for
 from tiphys.clients.cluster import Address, Cluster
 from tiphys.errors import NotFound, ToolError, Unreachable
 from tiphys.local.platform.access import WEBHOOK_KEY, WEBHOOK_SECRET
 from tiphys.local.process.settings import Settings
-from tiphys.runs.arguments import workflow
 from tiphys.runs.following import FAILED, OUTAGE_SECONDS
-from tiphys.runs.nodes import outputs_of, phase_of, rows, waits_for
 from tiphys.runs.reports import PAGE, artifacts, fetch
 from tiphys.runs.resuming import stop
 from tiphys.runs.step_messages import StepMessages

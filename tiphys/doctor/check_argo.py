@@ -12,9 +12,10 @@ import yaml
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
-from steps.core.report.text import join_names
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.core.text import join_names
+from tiphys.clients.declared import clusters_with_declared
 from tiphys.clients.objects import Kube, display_name
 from tiphys.doctor import argo_config
 from tiphys.doctor.argo_config import ArgoConfig
@@ -22,7 +23,6 @@ from tiphys.doctor.check_controllers import Controllers
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
 from tiphys.errors import Forbidden, NotFound
 from tiphys.install import instance
-from tiphys.runs.declared import clusters_with_declared
 
 CONFIG, INSTANCE = "argo-config", "argo-instance-id"
 PARALLELISM_LABEL = "workflows.argoproj.io/parallelism-limit"

@@ -7,11 +7,11 @@ from collections.abc import Iterator, Sequence
 
 from steps.backups.encryption import SECRET
 from steps.clients.kube.api import Object
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
+from steps.cluster.model.labels import BACKUPS_LABEL
+from tiphys.clients.declared import clusters_with_declared
 from tiphys.clients.objects import Kube
 from tiphys.doctor.findings import ERROR, OK, Finding
 from tiphys.errors import ToolError
-from tiphys.runs.declared import clusters_with_declared
 
 _ANNOTATIONS = ("tiphys.dev/backup", "tiphys.dev/weekly-backup")
 _PHYSICAL = re.compile(r"""\bmethod=["']?physical\b""", re.IGNORECASE)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
-from steps.cluster.spec.profiles import DEFAULT, PROFILES, parse_profile
+from steps.cluster.model.spec.profiles import DEFAULT, PROFILES, parse_profile
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters
 from tiphys.clients.objects import Kube, UnknownKind

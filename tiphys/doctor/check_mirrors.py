@@ -3,13 +3,13 @@
 from collections.abc import Iterator, Mapping
 
 from steps.clients.s3.object_lock import default_retention
-from steps.cluster.policy._mirror import declared_mirror
+from steps.cluster.model.policy.mirror import declared_mirror
 from steps.orchestration.schedules.mirrors import with_mirror
+from tiphys.clients.declared import clusters_with_declared, declarations_of
 from tiphys.clients.location import location_of, open_location
 from tiphys.clients.objects import Kube
 from tiphys.doctor.findings import OK, WARNING, Finding
 from tiphys.errors import ToolError
-from tiphys.runs.declared import clusters_with_declared, declarations_of
 
 CHECK = "mirror"
 

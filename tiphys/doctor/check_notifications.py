@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from steps.cluster.policy.settings import SETTINGS
+from steps.cluster.model.policy.settings import SETTINGS
 from steps.orchestration.notify import senders, settings, state
 from tiphys.clients.objects import Kube
 from tiphys.doctor.findings import OK, WARNING, Finding

@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 import secrets
-import signal
-import sys
-import threading
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
 from importlib.metadata import version
 
 from steps.clients.kube.api import Object
 from steps.core.polling import poll
 from steps.core.template_version import VARIABLE
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import Kube, temporary_pod
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
 from tiphys.errors import Forbidden, ToolError
 from tiphys.install import existing, images, upstream
@@ -118,22 +114,6 @@ def probe_pod(image: StepImage, seconds: float, *, has_account: bool) -> Object:
         spec["serviceAccountName"] = _ACCOUNT
     metadata = {"name": f"tiphys-image-check-{secrets.token_hex(3)}", "labels": {"tiphys.dev/check": CHECK}}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
-
-
-@contextmanager
-def temporary_pod(kube: Kube, pod: Object) -> Iterator[None]:
-    """Create a pod, and delete it when the block ends, also on Ctrl-C or SIGTERM."""
-    is_main = threading.current_thread() is threading.main_thread()
-    previous = signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number)) if is_main else None
-    try:
-        kube.create(pod)
-        yield
-    finally:
-        if is_main:
-            signal.signal(signal.SIGTERM, previous)
-        # Clean up even if the create request failed, because the pod may have been created anyway.
-        if kube.find(pod) is not None:
-            kube.delete(pod)
 
 
 def _watch(kube: Kube, pod: Object, image: StepImage, seconds: float) -> Finding:

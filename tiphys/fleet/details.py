@@ -11,17 +11,16 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.pods import is_ready, name_of
-from steps.clients.kube.workflows import nodes_of, phase_of
-from steps.cluster.client import CLUSTER_LABEL, NO_REPLICA
+from steps.clients.kube.workflows import arguments_of, nodes_of, phase_of, template_of
 from steps.cluster.health.placement import ROLE_LABEL
-from steps.cluster.policy.auto_repair import AUTO_REPAIR, REPAIR, RUNBOOKS, RepairPolicy
-from steps.cluster.policy.declaration import JOIN_GUARD, PROTECTED
-from steps.cluster.policy.production import is_production, is_protected
-from steps.cluster.resource import Cluster as InnoDBCluster
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
-from steps.core.report.text import WIDTH, wrapped
+from steps.cluster.model.client import CLUSTER_LABEL, NO_REPLICA
+from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
+from steps.cluster.model.policy.auto_repair import AUTO_REPAIR, REPAIR, RUNBOOKS, RepairPolicy
+from steps.cluster.model.policy.declaration import JOIN_GUARD, PROTECTED
+from steps.cluster.model.policy.production import is_production, is_protected
+from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.core.text import WIDTH, wrapped
 from steps.core.timestamps import parse_time
-from steps.orchestration.manifest import arguments_of, template_of
 from steps.orchestration.schedules.start import GUARD
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import ToolError

@@ -9,13 +9,13 @@ from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
 from steps.clients.s3.settings import Settings
-from steps.cluster.policy.declared import CONFIG_MAP, Declarations
-from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
+from steps.cluster.model.labels import SCRATCH_LABEL
+from steps.cluster.model.policy.declared import CONFIG_MAP, Declarations
 from tiphys.clients.cluster import MYSQL, Cluster
+from tiphys.clients.declared import declarations_of
 from tiphys.clients.s3 import settings_of
 from tiphys.errors import Busy, Forbidden, NotFound, ToolError
 from tiphys.fleet.runs import SELECTORS
-from tiphys.runs.declared import declarations_of
 
 
 @dataclass

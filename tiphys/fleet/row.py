@@ -10,7 +10,7 @@ from typing import Any
 from steps.backups.binlogs.archive.spans import Span
 from steps.clients.kube.api import Object
 from steps.cluster.health.finding import UNKNOWN
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 
 MISSING = "missing"
 """Health status of a cluster that is listed in the tiphys-clusters ConfigMap but has no InnoDBCluster."""

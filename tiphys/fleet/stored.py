@@ -23,7 +23,7 @@ from steps.backups.binlogs.archive.spans import Span, recoverable_spans, span_of
 from steps.backups.catalog.bases import with_base_problem
 from steps.backups.catalog.listing import BACKUP_NAME, FAIL, PASS, VERIFICATIONS, Backup, parse_backup, read_head
 from steps.backups.catalog.verifications import read_verifications
-from steps.backups.dump_format.layout import InvalidDump
+from steps.backups.documents import InvalidDump
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import CONCURRENCY, list_objects

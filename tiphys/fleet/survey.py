@@ -12,14 +12,15 @@ from steps.backups.mirror.checks import declared_name, judge_mirrors
 from steps.backups.mirror.status import MirrorStatus, mirrored_clusters, read_statuses
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
-from steps.cluster._standby.role import role_of
-from steps.cluster._standby.status import judge_role, status_of
 from steps.cluster.health.declared import judge_declaration
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, health
-from steps.cluster.migration.record import Phase, active_move
-from steps.cluster.policy.backup_schedule import schedule_of
-from steps.cluster.policy.declared import CONFIG_MAP
-from steps.cluster.resource import Cluster as InnoDBCluster
+from steps.cluster.health.standby import judge_role
+from steps.cluster.model.move_record import Phase, active_move
+from steps.cluster.model.policy.backup_schedule import schedule_of
+from steps.cluster.model.policy.declared import CONFIG_MAP
+from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.cluster.model.standby_role import role_of
+from steps.cluster.state.follower import status_of
 from steps.core.errors import StepError
 from steps.core.timestamps import require_time
 from steps.orchestration.schedules.status import (

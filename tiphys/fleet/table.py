@@ -7,7 +7,7 @@ from datetime import datetime
 from textwrap import wrap
 
 from steps.cluster.health.finding import UNKNOWN, first
-from steps.core.report.text import WIDTH, wrapped
+from steps.core.text import WIDTH, wrapped
 from tiphys.fleet.row import Result, Row
 from tiphys.runs.backups import age
 

@@ -8,12 +8,12 @@ from dataclasses import replace
 from steps.clients.kube.api import Object
 from steps.clients.s3 import gateway
 from steps.clients.s3.settings import SECRET
-from tiphys.chart.schema import BACKUP_VOLUME
 from tiphys.clients.objects import Kube
 from tiphys.errors import ToolError
 from tiphys.install import existing
 from tiphys.install.credentials import S3
 from tiphys.install.pack import InstallOptions, load_saved_options
+from tiphys.install.schema import BACKUP_VOLUME
 
 
 def resolve(kube: Kube, requested: InstallOptions, s3: S3 | None) -> tuple[InstallOptions, S3 | None]:

@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
-from steps.cluster.health.storage import quantity
+from steps.clients.kube.quantities import quantity
 from steps.core import polling
 from tiphys.clients.objects import Kube, display_name
 from tiphys.errors import Forbidden, NotFound, ToolError

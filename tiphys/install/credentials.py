@@ -20,7 +20,7 @@ from tiphys.errors import ToolError
 from tiphys.install import applyset, artifacts
 from tiphys.install.plan import GIVEN
 from tiphys.local.api.objects import opaque_secret
-from tiphys.rendering import as_yaml
+from tiphys.yaml_text import as_yaml
 
 WEBHOOK = "tiphys-webhook"
 GITHUB = "tiphys-github"

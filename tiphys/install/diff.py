@@ -8,7 +8,7 @@ from typing import Any
 
 from tiphys.clients.objects import without_server_fields
 from tiphys.install.plan import CHANGE, CREATE, DELETE, Change
-from tiphys.rendering import as_yaml
+from tiphys.yaml_text import as_yaml
 
 _SIGN = {CREATE: "+", CHANGE: "~", DELETE: "-"}
 

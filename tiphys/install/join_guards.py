@@ -7,10 +7,10 @@ from contextlib import suppress
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import OVER, phase_of
-from steps.cluster.join_guard import EVENT
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.policy.declared import CONFIG_MAP, Declarations
-from steps.cluster.resource import Cluster as InnoDBCluster
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.model.policy.declared import CONFIG_MAP, Declarations
+from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.cluster.state.join_guard import EVENT
 from steps.core.polling import poll
 from steps.orchestration.manifest import run_manifest
 from steps.orchestration.schedules.start import GUARD

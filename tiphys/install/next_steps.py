@@ -6,15 +6,15 @@ from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
-from steps.cluster.policy.declared import CONFIG_MAP as DECLARED
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL, DRILLS_LABEL, GAME_DAY_LABEL, SCRATCH_LABEL
+from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL, DRILLS_LABEL, GAME_DAY_LABEL, SCRATCH_LABEL
+from steps.cluster.model.policy.declared import CONFIG_MAP as DECLARED
 from steps.orchestration.incidents.targets import INCIDENTS_LABEL
+from tiphys.clients.declared import clusters_with_declared
 from tiphys.clients.objects import Kube
 from tiphys.errors import Forbidden, NotFound
 from tiphys.install import credentials, node_permissions
 from tiphys.install.pack import GITHUB, TLS, InstallOptions
 from tiphys.install.selection import Selection
-from tiphys.runs.declared import clusters_with_declared
 
 Clusters = dict[str, list[str]]
 """The features that each cluster has opted in to, by cluster name."""

@@ -15,7 +15,7 @@ REMOVE = "none"
 
 
 def apply(objects: list[Object], values: Object) -> None:
-    """Change the objects in place. `values` must match :func:`tiphys.chart.schema.installer_schema`."""
+    """Change the objects in place. `values` must match :func:`tiphys.install.schema.installer_schema`."""
     for manifest in objects:
         match manifest["kind"]:
             case "WorkflowTemplate":

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
 from steps.core import polling
-from steps.core.report.text import join_names
-from steps.core.runbook import _never_ends
+from steps.core.runbook import is_endless
+from steps.core.text import join_names
 from tiphys.clients.objects import Kube, UnknownKind, display_name
 from tiphys.errors import Forbidden, NotFound, ToolError
 from tiphys.install import applyset, existing, node_permissions, order, ownership
@@ -197,7 +197,7 @@ def _archives_binlogs(run: Object) -> bool:
     These runs do not block an uninstall, because they run continuously and are safe to stop.
     """
     schedule = (run["metadata"].get("labels") or {}).get("workflows.argoproj.io/cron-workflow")
-    return _never_ends(_template(run)) or schedule == "schedule-binlogs"
+    return is_endless(_template(run)) or schedule == "schedule-binlogs"
 
 
 def _starts_guards(item: Object) -> bool:

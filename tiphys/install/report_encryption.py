@@ -10,7 +10,7 @@ from steps.clients.kube.api import Object
 from steps.core.documents import lookup
 from tiphys.clients.objects import MANAGER, Kube
 from tiphys.install import applyset, artifacts, credentials, existing
-from tiphys.rendering import as_yaml
+from tiphys.yaml_text import as_yaml
 
 AWS_MANAGED_KEY = "alias/aws/s3"
 

@@ -5,8 +5,7 @@ import os
 from steps.clients.kube.api import Object
 from steps.clients.s3.gateway import NAME
 from steps.core.polling import poll
-from tiphys.clients.objects import Kube
-from tiphys.doctor.check_step_image import temporary_pod
+from tiphys.clients.objects import Kube, temporary_pod
 from tiphys.errors import ToolError
 
 

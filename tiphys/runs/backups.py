@@ -9,16 +9,16 @@ from textwrap import wrap
 from typing import Any
 
 from steps.backups.catalog.listing import Backup, Catalog, UnfinishedBackup, Verification
-from steps.backups.catalog.manifest import Manifest
 from steps.backups.catalog.retention import Decision, decide
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.physical.stored import Recording
 from steps.backups.pruning.candidates import candidates_of
 from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectUnreadable
-from steps.cluster.resource import Cluster as InnoDBCluster
+from steps.cluster.model.resource import Cluster as InnoDBCluster
 from steps.core.errors import Refused
-from steps.core.report.text import counted
+from steps.core.text import counted
 from steps.runbooks.prune_backups.step import ownership_of, plan_backups, read_rules
 from tiphys.runs.printed import submit_command
 

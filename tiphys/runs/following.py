@@ -23,10 +23,7 @@ from steps.clients.kube.workflows import OVER
 from steps.core import advice
 from steps.core.polling import poll
 from steps.core.timestamps import parse_time
-from tiphys.clients.cluster import Cluster
-from tiphys.errors import NotFound, ToolError, Unreachable
-from tiphys.runs.log_lines import PROGRESS, StepMessage
-from tiphys.runs.nodes import (
+from tiphys.argo.nodes import (
     Row,
     cause_of,
     compact_duration,
@@ -38,6 +35,9 @@ from tiphys.runs.nodes import (
     waits_for,
     working_steps,
 )
+from tiphys.clients.cluster import Cluster
+from tiphys.errors import NotFound, ToolError, Unreachable
+from tiphys.runs.log_lines import PROGRESS, StepMessage
 from tiphys.runs.results import FOR_PROGRAMS, STYLES, is_listed, next_lines
 from tiphys.runs.step_messages import StepMessages
 from tiphys.runs.undelivered import require_no_letter

@@ -10,11 +10,11 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import OVER
-from steps.core.report.text import WIDTH
+from steps.core.text import WIDTH
 from steps.core.timestamps import parse_time
+from tiphys.argo.nodes import cause_of, compact_duration, outputs_of, phase_of, seconds_of, waits_for
+from tiphys.argo.rules import describe_values, rules_by_parameter
 from tiphys.clients.cluster import is_internal
-from tiphys.runs.nodes import cause_of, compact_duration, outputs_of, phase_of, seconds_of, waits_for
-from tiphys.runs.rules import describe_values, rules_by_parameter
 
 ABOUT, LINE = "tiphys.dev/about", "workflows.argoproj.io/description"
 TITLE = "workflows.argoproj.io/title"

@@ -9,10 +9,10 @@ from collections.abc import Callable
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import OVER
 from steps.core.polling import poll
+from tiphys.argo.nodes import nodes_of, phase_of, pod_name, positions, step_name
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import NotFound, ToolError
 from tiphys.runs.log_lines import without_executor
-from tiphys.runs.nodes import nodes_of, phase_of, pod_name, positions, step_name
 
 POLL_SECONDS = 0.5
 GONE_SECONDS = 10.0

@@ -9,10 +9,10 @@ from pathlib import Path, PurePosixPath
 
 from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
+from tiphys.argo.nodes import nodes_of, phase_of
 from tiphys.clients.cluster import Cluster
 from tiphys.clients.s3 import bucket_of
 from tiphys.errors import ToolError
-from tiphys.runs.nodes import nodes_of, phase_of
 
 REPORT_NAMES = ("report", "junit")
 """File name prefixes of report artifacts."""

@@ -10,11 +10,11 @@ from urllib3.exceptions import HTTPError
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import backoff_reason
-from steps.core.report.text import WIDTH
+from steps.core.text import WIDTH
+from tiphys.argo.nodes import Row, outputs_of, rows, waits_for
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import ToolError, Unreachable
 from tiphys.runs.log_lines import StepMessage, error_in, newest, warnings_in
-from tiphys.runs.nodes import Row, outputs_of, rows, waits_for
 
 ASK_SECONDS = 2.0
 """Minimum interval between two reads of the same pod's log or status."""

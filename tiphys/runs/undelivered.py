@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from steps.core.report.text import wrapped
+from steps.core.text import wrapped
 from steps.runbooks.reap.dead_letters import DROPPED, LABEL, DeadLetter, dropped_count, matches_run, read
 from tiphys.clients.cluster import ARGO, Cluster, path_to
 from tiphys.errors import Forbidden, NotFound, ToolError, Unreachable

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import textwrap
 
-from steps.core.report.text import WIDTH
+from steps.core.text import WIDTH
 
 _QUOTED_COMMAND = re.compile(r"`(tiphys|kubectl|helm|argo) [^`]*`")
 _COMMAND_LINE = re.compile(r"\s*(tiphys|kubectl|helm|argo|mysql|-p) .*|.*\\")

@@ -28,9 +28,9 @@ from steps.backups import encryption
 from steps.backups.physical.seeding import access
 from steps.clients.mysql.tls import SETTING, VARIABLE
 from steps.clients.s3 import settings as s3_settings
-from steps.core import optional_reports as _optional_reports
 from steps.core import template_version
 from steps.core.declare import INPUTS, StepCommand
+from steps.core.optional_reports import VARIABLE as OPTIONAL_REPORTS
 from steps.core.outputs import OUTPUTS, UNCHANGED
 from workflows.building import sizes
 from workflows.building.security import CONTAINER, SCRATCH
@@ -115,7 +115,7 @@ def container(
             for each in s3_settings.VARIABLES
         ]
     if optional_reports:
-        environment.append(EnvVar(name=_optional_reports.VARIABLE, value="true"))
+        environment.append(EnvVar(name=OPTIONAL_REPORTS, value="true"))
     if backup_key:
         environment += [_variable(name, encryption.SECRET, key) for name, key in encryption.VARIABLES.items()]
         environment.append(_variable(access.VARIABLE, s3_settings.CONFIG_MAP, access.SETTING))

@@ -12,7 +12,7 @@ from hera.workflows.models import (
     WorkflowSpec,
 )
 
-from steps.core.declare import _ON_STANDBY, StepCommand
+from steps.core.declare import ON_STANDBY, StepCommand
 from steps.core.parameters import Parameter as StepParameter
 from steps.core.runbook import Declaration, Lock, declarations
 from workflows.building import metrics
@@ -80,7 +80,7 @@ class _NotifyingTemplate(IndependentTemplate):
         add_advice(str(self.name), spec)
         if self.declaration.on_standby and self.name not in declarations():
             for template in filter(has_target, spec.templates or []):
-                add_variables(template, {_ON_STANDBY: "true"})
+                add_variables(template, {ON_STANDBY: "true"})
 
 
 def runbook(

@@ -1,8 +1,9 @@
 """Makes a runbook wait for approval before it changes a protected cluster.
 
-The steps check the label themselves (:mod:`steps.cluster.policy.protection`), so other clusters need no additional pod.
-If the first step asks for approval, the template shows the form and then calls itself again. The time of the answer is
-a global output, which all later steps read. A runbook that has its own approval keeps it as the only one.
+The steps check the label themselves (:mod:`steps.cluster.model.policy.protection`), so other clusters need no
+additional pod. If the first step asks for approval, the template shows the form and then calls itself again. The time
+of the answer is a global output, which all later steps read. A runbook that has its own approval keeps it as the only
+one.
 """
 
 from __future__ import annotations
@@ -22,8 +23,8 @@ from hera.workflows.models import (
     WorkflowStep,
 )
 
-from steps.cluster.policy import answered_run, approved_plan
-from steps.cluster.policy.protection import APPROVED_AT, ASKS, CAN_ASK, RUN_SECONDS
+from steps.cluster.model.policy import answered_run, approved_plan
+from steps.cluster.model.policy.protection import APPROVED_AT, ASKS, CAN_ASK, RUN_SECONDS
 from steps.core.outputs import OUTPUTS
 from steps.core.runbook import Declaration
 from steps.drills.approval import drill_approval

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.topology import query_view
+from steps.cluster.state.topology import query_view
 from steps.core.errors import StepError, Temporary
 from steps.core.threads import map_in_threads
 from steps.core.timestamps import EPOCH

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.verifications import FAIL, PASS
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import CONCURRENCY
 from steps.core.threads import map_in_threads

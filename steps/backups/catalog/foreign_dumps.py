@@ -12,15 +12,15 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import urlsplit
 
-from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dump_format.layout import DONE, INSTANCE
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.dump_format.source import S3Source
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import Kube
-from steps.cluster.operator.mysqlbackup import PLURAL, MySQLBackupStatus
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.mysqlbackup import PLURAL, MySQLBackupStatus
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text

@@ -10,18 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import Any
 
-from steps.backups.catalog import data_time
 from steps.backups.catalog.bases import with_base_problems
 from steps.backups.catalog.json_head import head_of
-from steps.backups.catalog.manifest import (
-    FORMAT,
-    FORMATS,
-    MANIFEST,
-    PHYSICAL,
-    BaseReference,
-    NotADump,
-    is_physical_manifest,
-)
 from steps.backups.catalog.missing_files import from_first_intact
 from steps.backups.catalog.model import Backup, Catalog, UnfinishedBackup
 from steps.backups.catalog.origin import (
@@ -33,7 +23,18 @@ from steps.backups.catalog.origin import (
     read_origin,
 )
 from steps.backups.catalog.verifications import FAIL, PASS, VERIFICATIONS, Verification, latest_of, read_verifications
-from steps.backups.dump_format.layout import InvalidDump, backup_prefix, loads
+from steps.backups.documents import InvalidDump, loads
+from steps.backups.dump_format import freshness
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import (
+    FORMAT,
+    FORMATS,
+    MANIFEST,
+    PHYSICAL,
+    BaseReference,
+    NotADump,
+    is_physical_manifest,
+)
 from steps.backups.dump_format.source import S3Source
 from steps.clients.kube.installation import installation_id
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
@@ -247,7 +248,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             server=str(document.get("server") or ""),
             is_base=bool(document.get("baseReason")),
             base=BaseReference.of(document),
-            complete_until=data_time.parse_complete_until(document),
+            complete_until=freshness.parse_complete_until(document),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise InvalidDump(f"{MANIFEST} is damaged: {type(error).__name__} {error}") from error

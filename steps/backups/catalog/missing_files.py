@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Protocol, TypeVar
 
-from steps.backups.catalog.manifest import MANIFEST, Manifest
-from steps.backups.dump_format.layout import InvalidDump, backup_prefix
+from steps.backups.documents import InvalidDump
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.source import S3Source
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError

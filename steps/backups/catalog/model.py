@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from steps.backups.catalog import data_time as _data_time
-from steps.backups.catalog.manifest import PHYSICAL, BaseReference
 from steps.backups.catalog.verifications import FAIL, PASS, Verification
+from steps.backups.dump_format import freshness
+from steps.backups.dump_format.manifest import PHYSICAL, BaseReference
 from steps.clients.s3.inventory import OpenUpload
 
 
@@ -73,7 +73,7 @@ class Backup:
     @property
     def data_time(self) -> datetime:
         """The time of the data, from which the backup's age is counted."""
-        return _data_time.data_time(self.begin, self.complete_until)
+        return freshness.data_time(self.begin, self.complete_until)
 
     @property
     def physical(self) -> bool:

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
-from steps.backups.dump_format.layout import DONE, INSTANCE, InvalidDump, backup_prefix, loads
+from steps.backups.documents import InvalidDump, loads
+from steps.backups.dump_format.layout import DONE, INSTANCE, backup_prefix
 from steps.backups.encryption import MAGIC
 from steps.clients.kube.installation import installation_id
 from steps.clients.s3.bucket import Bucket, ObjectNotFound

@@ -15,7 +15,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
 from steps.core.errors import BadParameters
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 
 DEFAULTS = "defaults"
 """The annotation value that selects the default rules."""

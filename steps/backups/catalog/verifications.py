@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from steps.backups.dump_format.layout import InvalidDump, dumps, loads
+from steps.backups.documents import InvalidDump, dumps, loads
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.inventory import CONCURRENCY, list_objects
 from steps.clients.s3.retry import ObjectUnreadable

@@ -16,7 +16,7 @@ from steps.backups.loading.adapt import with_reads_sql_data, without_place
 from steps.backups.loading.grants import object_of_grant
 from steps.backups.scratch.records import Difference
 from steps.clients.mysql.connection import quoted
-from steps.core.report.text import counted, join_names
+from steps.core.text import counted, join_names
 
 ON_SOURCE = "on the source"
 MISSING, EXTRA = "is missing in the copy", "exists only in the copy"

@@ -28,7 +28,7 @@ from steps.backups.dumping.table_versions import read_storage
 from steps.backups.loading.grants import object_of_grant, split_grant
 from steps.backups.loading.objects import restorable_accounts
 from steps.clients.mysql.connection import Connection, query, quoted
-from steps.cluster.operator.accounts import names_on_server
+from steps.cluster.state.operator.accounts import names_on_server
 
 _USER_COLUMNS = f"information_schema.columns WHERE table_schema NOT IN {SYSTEM_SCHEMAS}"
 _VIRTUAL = f"SELECT table_schema, table_name, column_name FROM {_USER_COLUMNS} AND extra LIKE 'VIRTUAL GENERATED%'"

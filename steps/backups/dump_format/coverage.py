@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from steps.backups.catalog.manifest import Manifest
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import QUOTED_NAME, quoted, unquoted
 

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.columns import Column
-from steps.backups.dump_format.layout import InvalidDump
 from steps.clients.mysql.connection import quoted
 
 Value = int | str

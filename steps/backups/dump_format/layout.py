@@ -1,7 +1,7 @@
 """The file names and JSON documents of a backup. This module does no I/O.
 
 Backups use MySQL Shell's dump format 2.0.1, so MySQL Shell and Oracle's operator can load them, and Tiphys can load
-their dumps. Tiphys adds its own ``tiphys.json`` (see :mod:`steps.backups.catalog.manifest`).
+their dumps. Tiphys adds its own ``tiphys.json`` (see :mod:`steps.backups.dump_format.manifest`).
 
 =========================  =====================================================================
 ``@.json``                 Format version, schemas, users and GTID set (:class:`Instance`)
@@ -27,14 +27,13 @@ Each entry is an 8-byte big-endian offset into the uncompressed rows. This is My
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from steps.backups.documents import InvalidDump, dumps, loads
 from steps.clients.s3.folders import FOLDER
-from steps.core.errors import StepError
 
 VERSION = "2.0.1"
 """The dump format version that Tiphys writes. It also reads other dumps of this major version."""
@@ -70,10 +69,6 @@ ENTRY = 8
 
 SUFFIX = ".idx"
 """Suffix that is appended to a chunk's file name to name its index."""
-
-
-class InvalidDump(StepError):
-    """A backup file is damaged or does not match the dump format."""
 
 
 @dataclass(frozen=True)
@@ -122,24 +117,6 @@ def is_whole(chunks: Sequence[str]) -> bool:
     parsed = [chunk for file in chunks if (chunk := parse_chunk_name(file))]
     expected = [(number, number == len(parsed) - 1) for number in range(len(parsed))]
     return bool(parsed) and [(chunk.number, chunk.last) for chunk in parsed] == expected
-
-
-def dumps(document: Mapping[str, Any]) -> bytes:
-    """Serialize a JSON document in MySQL Shell's format."""
-    return json.dumps(document, indent=4, ensure_ascii=False).encode()
-
-
-def loads(file: str, content: bytes) -> dict[str, Any]:
-    """Parse one JSON file of a backup. Raise `InvalidDump` if it does not contain a JSON object."""
-    try:
-        document = json.loads(content)
-    except ValueError as error:
-        raise InvalidDump(
-            f"{file} is not valid JSON: {error}. The backup is damaged. Restore from a different backup."
-        ) from error
-    if not isinstance(document, dict):
-        raise InvalidDump(f"{file} contains {type(document).__name__} instead of a JSON object. The backup is damaged.")
-    return document
 
 
 def _required(document: Mapping[str, Any], key: str, kind: type | tuple[type, ...], file: str) -> Any:

@@ -7,17 +7,18 @@ from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
-from steps.backups.catalog.manifest import MANIFEST, File, Manifest
+from steps.backups.documents import InvalidDump, loads
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.coverage import COMPLETE, Coverage
 from steps.backups.dump_format.ddl_reader import TableShape, create_table, statements, table_shape
 from steps.backups.dump_format.json_types import TYPES_SUFFIX
-from steps.backups.dump_format.layout import SUFFIX, InvalidDump, chunk_length
+from steps.backups.dump_format.layout import SUFFIX, chunk_length
+from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format.source import Source, missing_file, read_all
 from steps.backups.dump_format.source_settings import SourceSettings
 from steps.clients.mysql.connection import quoted
-from steps.cluster.operator.names import SYSTEM_SCHEMAS
-from steps.cluster.restores.scope import Scope
+from steps.cluster.model.operator.names import SYSTEM_SCHEMAS
+from steps.cluster.state.restores.scope import Scope
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import Progress
 
@@ -346,7 +347,7 @@ def _table(reader: _MetadataReader, name: str, base: str) -> TablePlan:
     if meta.table != name or created is None:
         raise InvalidDump(f"{base}.json and {base}.sql do not describe the table {name}. The backup is damaged.")
     bases = [meta.basenames.get(p, f"{base}@{layout.escape(p)}") for p in meta.partitions] or [base]
-    has_rows = layout.loads(f"{base}.json", content).get("includesData", True)
+    has_rows = loads(f"{base}.json", content).get("includesData", True)
     chunks = (
         [_chunk(reader, meta, file) for chunk_base in bases for file in _files(reader, chunk_base)] if has_rows else []
     )

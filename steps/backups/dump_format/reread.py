@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from steps.backups.catalog.manifest import File
+from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.columns import COLUMNS_SQL, KEY_SQL, parse_columns, primary_key_of
 from steps.backups.dump_format.json_types import read_types
 from steps.backups.dump_format.key_ranges import KeyRange
-from steps.backups.dump_format.layout import InvalidDump
+from steps.backups.dump_format.manifest import File
 from steps.backups.dump_format.row_reader import SESSION_SQL, TableSource, read_rows
 from steps.clients.mysql.connection import Connection, query
 from steps.core.errors import StepError

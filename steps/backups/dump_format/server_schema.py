@@ -10,10 +10,10 @@ from typing import Any
 from steps.backups.dump_format.columns import COLUMN_PARTS, Column, as_text, parse_columns, primary_key_of
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.name_pattern import NamePattern, quote_if_needed, suggestion
-from steps.cluster.join_guard import OTHER_EVENTS
-from steps.cluster.operator.accounts import FIXED_NAMES, is_internal
-from steps.cluster.operator.names import METADATA
-from steps.cluster.restores.scope import ExistingObjects
+from steps.cluster.model.operator.names import METADATA
+from steps.cluster.state.join_guard import OTHER_EVENTS
+from steps.cluster.state.operator.accounts import FIXED_NAMES, is_internal
+from steps.cluster.state.restores.scope import ExistingObjects
 from steps.core.errors import BadParameters
 
 SYSTEM_SCHEMAS = (

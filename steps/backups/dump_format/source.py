@@ -11,8 +11,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import Protocol
 
-from steps.backups.catalog.manifest import MANIFEST
-from steps.backups.dump_format.layout import loads
+from steps.backups.documents import loads
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.encryption import HEADER_BYTES, Cipher, DecryptionError, Keyring, read_to_end, stored_offset
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.download import ObjectStream

@@ -12,8 +12,8 @@ from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from steps.clients.mysql.connection import Connection, query
-from steps.cluster.operator.accounts import names_on_server
-from steps.cluster.spec.secrets import without_secrets
+from steps.cluster.model.spec.secrets import without_secrets
+from steps.cluster.state.operator.accounts import names_on_server
 
 INITIAL = {"lower_case_table_names": "0", "innodb_page_size": "16384"}
 """Variables that are fixed when the data directory is initialized, with MySQL's default values."""
@@ -47,7 +47,7 @@ DEFAULTS = {
     SCHEDULER: "ON",
 }
 
-_MANAGED = re.compile(
+MANAGED = re.compile(
     r"group_replication_.*|clone_.*|(super_)?read_only|offline_mode|server_id|skip_(replica|slave)_start"
     r"|auto_increment_(increment|offset)|gtid_mode|enforce_gtid_consistency"
 )
@@ -147,7 +147,7 @@ def read_settings(connection: Connection, operator_accounts: Collection[str] = (
     variables = read_variables(connection, DEFAULTS)
     if variables.get(SCHEDULER) == "DISABLED":
         variables[SCHEDULER] = "OFF"
-    persisted = [(name, value) for name, value in query(connection, _PERSISTED) if not _MANAGED.fullmatch(name)]
+    persisted = [(name, value) for name, value in query(connection, _PERSISTED) if not MANAGED.fullmatch(name)]
     return SourceSettings(
         variables,
         {name: Plugin(kind, library) for name, kind, library in query(connection, _PLUGINS)},

@@ -10,15 +10,16 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from steps.backups.catalog.data_time import Freshness
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
-from steps.backups.catalog.manifest import Manifest
 from steps.backups.catalog.origin import origin_fields
+from steps.backups.documents import dumps
 from steps.backups.dump_format import ddl_writer, layout
 from steps.backups.dump_format.columns import decoders
+from steps.backups.dump_format.freshness import Freshness
 from steps.backups.dump_format.histograms import read_histograms
 from steps.backups.dump_format.layout import BaseNames
 from steps.backups.dump_format.limits import inexact_accounts, inexact_columns, with_second_password
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.dump_format.row_reader import TableSource
 from steps.backups.dump_format.server_schema import (
     SchemaInfo,
@@ -38,7 +39,7 @@ from steps.backups.encryption import Cipher, Keyring
 from steps.clients.kube.installation import installation_id
 from steps.clients.mysql.connection import Connection
 from steps.clients.s3.bucket import Bucket, ObjectExists
-from steps.cluster.restores.scope import read_existing_objects
+from steps.cluster.state.restores.scope import read_existing_objects
 from steps.core.errors import Temporary
 from steps.core.log import log, progress
 from steps.core.rate_limit import RateLimiter
@@ -145,7 +146,7 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
                 writer.claim(layout.INSTANCE_SQL)
             # prune-backups needs the backup's namespace but cannot decrypt @.json, so store it in a marker object.
             if cipher:
-                writer.mark(f"{OPERATOR_REQUESTS}/{order.name}", layout.dumps(origin_fields(order.namespace)))
+                writer.mark(f"{OPERATOR_REQUESTS}/{order.name}", dumps(origin_fields(order.namespace)))
             inexact = _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
             moment.check()
             manifest = replace(_manifest(writer, moment, order, catalog, names), inexact=tuple(inexact))
@@ -354,7 +355,7 @@ def _instance(
             "versionRequired": "9.3.0",
         }
     ]
-    return layout.dumps(
+    return dumps(
         {
             "dumper": f"{options.dumper} - for MySQL {version_number}",
             "version": layout.VERSION,

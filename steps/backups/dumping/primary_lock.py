@@ -13,8 +13,8 @@ from steps.backups.dumping.snapshot import lock_instance
 from steps.backups.dumping.watchdog import CHECK_SECONDS, in_background, read_waiters
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.held_gtids import wait_for_gtids
-from steps.cluster.primary_change import is_switching_over
-from steps.cluster.topology import Member
+from steps.cluster.state.primary import is_switching_over
+from steps.cluster.state.topology import Member
 from steps.core.errors import StepError
 from steps.core.log import log
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from steps.cluster.topology import Member, Topology
+from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import BadParameters, Temporary
 
 MAX_PREFERRED_QUEUE = 10_000

@@ -13,8 +13,8 @@ from contextlib import contextmanager, suppress
 from typing import NamedTuple
 
 from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Connection, Credentials, kill_session, query, session
-from steps.cluster.operator.accounts import is_internal
-from steps.cluster.primary_change import is_primary_lost, is_switching_over
+from steps.cluster.state.operator.accounts import is_internal
+from steps.cluster.state.primary import is_primary_lost, is_switching_over
 from steps.core.errors import StepError, Temporary
 
 BLOCKED_SECONDS = 10.0

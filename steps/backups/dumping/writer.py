@@ -15,9 +15,9 @@ from types import TracebackType
 
 import zstandard
 
-from steps.backups.catalog.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.layout import SUFFIX, Chunk, ChunkIndex
+from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format.row_reader import Block
 from steps.backups.encryption import Cipher
 from steps.clients.s3.bucket import Bucket, ObjectExists, Upload

@@ -1,1 +1,1 @@
-"""Loads a dump into a cluster, and resumes after an interruption."""
+"""Loads the definitions, rows, accounts and settings of a dump into a cluster."""

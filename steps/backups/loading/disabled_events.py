@@ -15,9 +15,10 @@ from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading.read_only import writable
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, unquoted
-from steps.cluster.events.status import DISABLED, Event, set_status
-from steps.cluster.join_guard import OTHER_EVENTS
-from steps.cluster.restores.recovery import RecoveryState
+from steps.cluster.operations.event_handover import set_status
+from steps.cluster.state.events import DISABLED, Event
+from steps.cluster.state.join_guard import OTHER_EVENTS
+from steps.cluster.state.restores.recovery import RecoveryState
 from steps.core.log import log
 
 _QUOTED = r"""`[^`]*`|"[^"]*"|'[^']*'"""

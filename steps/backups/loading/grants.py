@@ -11,7 +11,7 @@ from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query, refuses_statement, unquoted
-from steps.cluster.config import partial_revokes
+from steps.cluster.operations import partial_revokes
 from steps.core.log import log
 
 _REVOKE = re.compile(r"\s*REVOKE\b", re.IGNORECASE)

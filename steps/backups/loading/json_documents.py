@@ -25,7 +25,7 @@ from steps.backups.loading.json_values import (
     typed_values,
 )
 from steps.clients.mysql.connection import Connection, query, refuses_statement
-from steps.cluster.restores.state import SCHEMA
+from steps.cluster.state.restores.state import SCHEMA
 from steps.core.errors import StepError
 
 _STATEMENT_BYTES = 512 * 1024

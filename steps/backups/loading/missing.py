@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading.row_values import without_row_values
 from steps.clients.mysql.connection import Connection, query
-from steps.cluster.restores.state import SCHEMA, Restore
+from steps.cluster.state.restores.state import SCHEMA, Restore
 from steps.core.log import log
 
 _TABLE = f"""CREATE TABLE IF NOT EXISTS {SCHEMA}.restore_missing (

@@ -20,8 +20,8 @@ from steps.backups.loading.indexes import DeferredIndexes
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import SQL_MODE
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement, translate_error
-from steps.cluster.operator.accounts import is_internal
-from steps.cluster.restores.scope import ExistingObjects, is_displaced_schema
+from steps.cluster.state.operator.accounts import is_internal
+from steps.cluster.state.restores.scope import ExistingObjects, is_displaced_schema
 from steps.core.errors import StepError, Temporary
 from steps.core.log import Progress, log
 

@@ -32,7 +32,7 @@ from steps.clients.mysql.connection import (
     quoted,
     session,
 )
-from steps.cluster.restores.state import DAMAGED, DISCARDING, REPLACE_PHASES, Restore
+from steps.cluster.state.restores.state import DAMAGED, DISCARDING, REPLACE_PHASES, Restore
 from steps.core.errors import StepError
 from steps.core.log import Progress, log
 from steps.core.threads import share_work

@@ -13,8 +13,8 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.settings_plan import as_parameter, differences, may_need_lenient_mode, startup_conflicts
 from steps.backups.loading.temporary_settings import on_members, typed
 from steps.clients.mysql.connection import Connection, query
-from steps.cluster.restores.recovery import read_recovery
-from steps.cluster.restores.scope import read_existing_objects
+from steps.cluster.state.restores.recovery import read_recovery
+from steps.cluster.state.restores.scope import read_existing_objects
 from steps.core.errors import Refused
 from steps.core.log import log
 

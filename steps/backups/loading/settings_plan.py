@@ -19,8 +19,8 @@ from steps.backups.dump_format.source_settings import (
     SourceSettings,
 )
 from steps.clients.mysql.option_file import same_value, settings_of
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import my_cnf
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.innodbcluster import my_cnf
 from steps.core.errors import Refused
 
 _LENIENT = {

@@ -14,9 +14,10 @@ from pathlib import PurePosixPath
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
+from steps.clients.kube.quantities import quantity
 from steps.clients.mysql.connection import QUOTED_NAME, SERVER_PORT, Credentials, query, session
-from steps.cluster.client import Kube
-from steps.cluster.health.storage import parse_df, quantity
+from steps.cluster.model.client import Kube
+from steps.cluster.state.facts.read_volumes import parse_df
 from steps.core.errors import StepError
 from steps.core.log import log
 

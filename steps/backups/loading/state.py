@@ -13,8 +13,16 @@ from contextlib import contextmanager
 
 from steps.backups.dump_format.metadata import ChunkFile, RestorePlan
 from steps.clients.mysql.connection import Connection, query
-from steps.cluster.restores.scope import ExistingObjects
-from steps.cluster.restores.state import ENDED_PHASES, PHASES, SCHEMA, STAGING_PHASES, SWAPPED, Restore, read_restores
+from steps.cluster.state.restores.scope import ExistingObjects
+from steps.cluster.state.restores.state import (
+    ENDED_PHASES,
+    PHASES,
+    SCHEMA,
+    STAGING_PHASES,
+    SWAPPED,
+    Restore,
+    read_restores,
+)
 from steps.core.errors import StepError
 
 _TABLES = (

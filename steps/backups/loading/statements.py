@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
+from steps.backups.documents import InvalidDump
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.ddl_reader import computed_parts, create_table, enums_without_empty
-from steps.backups.dump_format.layout import InvalidDump
 from steps.backups.dump_format.metadata import TablePlan
 from steps.backups.dump_format.stored_columns import UTC, columns_of_type, timestamp_columns
 from steps.backups.loading.json_documents import document_sql

@@ -16,8 +16,8 @@ from steps.backups.loading.settings import STRICT_MODE_FIX, has_strict_secondary
 from steps.clients.mysql.connection import Connection, query, refuses_statement
 from steps.core.advice import Advice, Risk
 from steps.core.errors import Refused
-from steps.core.report.text import join_names
 from steps.core.submission import submit
+from steps.core.text import join_names
 
 _PROBE = "mysql.tiphys_strict_mode_probe"
 _NOT_IN_TEMPORARY_TABLES = ("CONSTRAINT ", "FULLTEXT KEY ", "SPATIAL KEY ")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import groupby
 
 from steps.backups.dump_format.histograms import read_histograms
@@ -19,16 +19,27 @@ from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target, load_rows
 from steps.backups.loading.settings import has_strict_secondary
 from steps.backups.loading.unlogged import unlogged_load
-from steps.backups.swap.staging import StagedTable
 from steps.clients.mysql.connection import Connection, query, quoted
-from steps.cluster.restores.state import Restore
+from steps.cluster.state.restores.state import Restore
 from steps.core.errors import StepError
 from steps.core.log import log
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.core.threads import map_in_threads
 
 ROWS_PER_CONNECTION, TABLES_PER_CONNECTION = 50_000, 20
 """Amounts of work that justify one more connection for counting rows."""
+
+
+@dataclass(frozen=True, slots=True)
+class StagedTable(TablePlan):
+    """The plan for a table that is loaded into a staging schema instead of `live_schema`."""
+
+    live_schema: str
+
+    @property
+    def name(self) -> str:
+        """The table's live name, for messages."""
+        return f"{self.live_schema}.{self.meta.table}"
 
 
 def load_tables(

@@ -14,8 +14,8 @@ from steps.backups.dump_format.source_settings import read_variables
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.held_gtids import executed, wait_for_gtids
-from steps.cluster.restores.recovery import RecoveryState, remove_channel
-from steps.cluster.topology import query_view
+from steps.cluster.state.restores.recovery import RecoveryState, remove_channel
+from steps.cluster.state.topology import query_view
 from steps.core.errors import Temporary
 from steps.core.log import log
 

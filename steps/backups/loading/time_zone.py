@@ -13,7 +13,7 @@ from steps.backups.loading.temporary_settings import on_members
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.option_file import merge_settings, settings_of
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 from steps.core.log import log
 
 ANNOTATION = "tiphys.dev/restore-time-zone"

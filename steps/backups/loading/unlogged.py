@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from steps.clients.mysql.connection import Connection, query
-from steps.cluster.restores.state import SCHEMA
+from steps.cluster.state.restores.state import SCHEMA
 from steps.core.log import log
 
 MARKERS = "restore_unlogged"

@@ -9,8 +9,8 @@ from steps.backups.mirror.status import MirrorStatus, mirror_name, read_statuses
 from steps.backups.status.backups import format_age
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, first
-from steps.cluster.policy._mirror import declared_mirror
-from steps.cluster.resource import Cluster
+from steps.cluster.model.policy.mirror import declared_mirror
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import StepError
 
 CHECK = "mirror"

@@ -95,7 +95,7 @@ def pending_verdicts(own: Bucket, other: Bucket) -> Bucket:
 def read_settings(namespace: str, secret: str) -> Settings:
     # Most steps that read backups do not need to load the Kubernetes client.
     from steps.clients.kube.errors import NotFound
-    from steps.cluster import client
+    from steps.cluster.model import client
 
     try:
         return settings_in(secret, client.connect(namespace).secret(secret))

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import zstandard
 
-from steps.backups.catalog.manifest import MANIFEST, BaseReference, Manifest
+from steps.backups.dump_format.manifest import MANIFEST, BaseReference, Manifest
 from steps.backups.dump_format.source import FolderSource, S3Source, Stream, read_all
 from steps.backups.encryption import Cipher
 from steps.backups.physical import frames

@@ -5,9 +5,9 @@ from __future__ import annotations
 from steps.backups.physical.protocol import Stage
 from steps.backups.physical.recorder import Recorder
 from steps.clients.mysql.connection import Connection, query, quoted
-from steps.cluster.primary_change import is_primary_lost, is_switching_over
+from steps.cluster.state.primary import is_primary_lost, is_switching_over
 from steps.core.errors import Refused, Temporary
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 
 TOO_MANY_CLONES = 3634
 STALL_SECONDS = 20.0

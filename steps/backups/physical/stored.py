@@ -16,8 +16,8 @@ from typing import Any
 
 import zstandard
 
-from steps.backups.catalog.manifest import MANIFEST, BaseReference, Manifest
-from steps.backups.dump_format.layout import InvalidDump, loads
+from steps.backups.documents import InvalidDump, loads
+from steps.backups.dump_format.manifest import MANIFEST, BaseReference, Manifest
 from steps.backups.dump_format.source import FolderSource, S3Source, Source, read_all
 from steps.backups.encryption import Cipher, Keyring
 from steps.backups.physical.base import Base

@@ -16,7 +16,7 @@ from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.archive.installations import history_name_of
 from steps.backups.binlogs.archive.layout import HISTORY, STATUS, Archive, read_archive
 from steps.backups.catalog.listing import Backup, Catalog
-from steps.backups.dump_format.layout import InvalidDump, loads
+from steps.backups.documents import InvalidDump, loads
 from steps.backups.mirror.record import MirrorRecords
 from steps.backups.pruning.record import UNKNOWN, PruneRecord, read_records
 from steps.clients.s3.bucket import Bucket, ObjectNotFound

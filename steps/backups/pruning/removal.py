@@ -18,9 +18,10 @@ from steps.backups.catalog.bases import dependents_of
 from steps.backups.catalog.json_head import head_of
 from steps.backups.catalog.leases import REMOVING, active_leases
 from steps.backups.catalog.listing import HEAD_BYTES, OPERATOR_REQUESTS, UnfinishedBackup, read_catalog
-from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.catalog.retention import Decision, RetentionRules
-from steps.backups.dump_format.layout import DONE, INSTANCE, InvalidDump, backup_prefix
+from steps.backups.documents import InvalidDump
+from steps.backups.dump_format.layout import DONE, INSTANCE, backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.pruning.ownership import Ownership
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.inventory import OpenUpload, abort_upload, delete_objects, server_time

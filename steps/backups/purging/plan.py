@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from steps.clients.mysql.gtid import GtidSet
-from steps.core.report.text import counted, format_duration
+from steps.core.text import counted, format_duration
 
 KEEP_SECONDS = 86400
 """Default age below which files are kept for readers that Tiphys does not know."""

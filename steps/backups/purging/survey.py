@@ -13,11 +13,11 @@ from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials,
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.time_limits import short_time_limits
-from steps.cluster.client import Kube
-from steps.cluster.cluster_set import ClusterSet, read_cluster_set
-from steps.cluster.operator.replicas import expected_addresses
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.cluster_set import ClusterSet, read_cluster_set
+from steps.cluster.state.operator.replicas import expected_addresses
 from steps.core.errors import StepError, Temporary
 from steps.core.threads import map_in_threads
 

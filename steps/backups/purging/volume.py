@@ -13,8 +13,8 @@ from pathlib import PurePosixPath
 from steps.clients.mysql.binlog.events import CHECKSUM_BYTES, HEADER, PREVIOUS_GTIDS
 from steps.clients.mysql.binlog.protocol import parse_dump_request
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.client import Kube
-from steps.cluster.health.storage import parse_df
+from steps.cluster.model.client import Kube
+from steps.cluster.state.facts.read_volumes import parse_df
 from steps.core.errors import StepError
 
 _MAGIC = b"\xfebin"

@@ -14,8 +14,8 @@ from steps.backups.binlogs.impact.analysis import Copy, analyze
 from steps.backups.binlogs.impact.checks import TransactionRefused, log_conflicts, read_copy, refuse_conflicts
 from steps.backups.binlogs.impact.script import Script
 from steps.backups.binlogs.impact.stored_columns import differing_tables
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.replay.channel import replay
-from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.binlogs.values import parse_gtid
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import RestorePlan, read_plan
@@ -28,7 +28,7 @@ from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster.restores.recovery import RecoveryState
+from steps.cluster.state.restores.recovery import RecoveryState
 from steps.core.errors import StepError
 from steps.core.log import log
 

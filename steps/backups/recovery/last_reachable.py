@@ -9,7 +9,7 @@ from steps.backups.binlogs.archive.documents import DamagedArchive, Piece, iso
 from steps.backups.binlogs.archive.history_choice import choose_history
 from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.spans import gtids_of
-from steps.backups.binlogs.replay.plan import Commit, RecoveryTarget, commits_of, plan_recovery, stored_pieces
+from steps.backups.binlogs.recovery_plan import Commit, RecoveryTarget, commits_of, plan_recovery, stored_pieces
 from steps.backups.catalog.listing import Backup
 from steps.backups.catalog.missing_files import has_all_files
 from steps.backups.encryption import Keyring

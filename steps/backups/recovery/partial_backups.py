@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.archive.spans import gtids_of
-from steps.backups.binlogs.replay.plan import holds_more
+from steps.backups.binlogs.recovery_plan import holds_more
 from steps.backups.catalog.listing import FAIL, Backup
 from steps.backups.catalog.missing_files import has_all_files
 from steps.clients.s3.bucket import Bucket

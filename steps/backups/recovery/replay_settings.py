@@ -19,8 +19,8 @@ from steps.backups.loading.settings import STRICT_MODE_FIX, has_strict_secondary
 from steps.backups.loading.settings_plan import differences
 from steps.clients.mysql.connection import Connection, query, refuses_statement
 from steps.clients.mysql.prepared_xa import announce_prepared
-from steps.cluster.config.partial_revokes import is_enabled
-from steps.cluster.restores.recovery import RecoveryState
+from steps.cluster.operations.partial_revokes import is_enabled
+from steps.cluster.state.restores.recovery import RecoveryState
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 

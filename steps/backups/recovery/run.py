@@ -9,30 +9,30 @@ from dataclasses import asdict, replace
 from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.impact.script import Script
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.replay.channel import check_limits
-from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import NEVER_RESTORED, RestorePlan, read_plan
 from steps.backups.dump_format.source import S3Source
 from steps.backups.loading import temporary_settings
 from steps.backups.loading.disabled_events import disable_events, list_disabled
 from steps.backups.loading.gtids import take_over
-from steps.backups.loading.load import LOCK_SECONDS, RestoreOutputs, check_server, check_tables, restore_from
 from steps.backups.loading.missing import describe_missing
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import prepare_cluster
 from steps.backups.loading.settings_plan import with_variables
-from steps.backups.loading.stored_request import RECOVERY, Parameters, save_parameters
 from steps.backups.loading.strict_mode import require_strict_tables
 from steps.backups.recovery.conflicts import foresee, replay_around_conflicts
 from steps.backups.recovery.replay_settings import source_values
 from steps.backups.recovery.uncertain_accounts import LiveValue
+from steps.backups.restoring.load import LOCK_SECONDS, RestoreOutputs, check_server, check_tables, restore_from
+from steps.backups.restoring.stored_request import RECOVERY, Parameters, save_parameters
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.prepared_xa import announce_prepared
-from steps.cluster.restores.recovery import LOCK, RecoveryState, read_recovery
-from steps.cluster.restores.scope import read_existing_objects
+from steps.cluster.state.restores.recovery import LOCK, RecoveryState, read_recovery
+from steps.cluster.state.restores.scope import read_existing_objects
 from steps.core.errors import Refused, Temporary
 from steps.core.log import log
 

@@ -13,10 +13,10 @@ from steps.backups.binlogs.lineage import why_not_following
 from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog.listing import Backup
 from steps.backups.status.binlogs import binlog_status
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.resource import Cluster
-from steps.cluster.topology import server_addresses
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError
 from steps.core.log import log
 

@@ -13,7 +13,7 @@ from steps.backups.binlogs.archive.history_choice import NothingToReplay, check_
 from steps.backups.binlogs.archive.incomplete import lenient_archives_of
 from steps.backups.binlogs.archive.installations import recovery_sources
 from steps.backups.binlogs.archive.layout import Archive
-from steps.backups.binlogs.replay.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, plan_recovery
+from steps.backups.binlogs.recovery_plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, plan_recovery
 from steps.backups.binlogs.values import parse_gtid, parse_gtids, parse_moment
 from steps.backups.catalog.foreign_dumps import is_foreign
 from steps.backups.catalog.listing import Backup, Catalog, find_backup, read_catalog
@@ -24,8 +24,8 @@ from steps.backups.recovery.last_reachable import last_reachable_advice
 from steps.backups.recovery.partial_backups import log_choice
 from steps.backups.recovery.source_cluster import check_not_forked, find_source, warn_if_stale
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import Kube
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.core.declare import TargetOptions, option, option_field
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log

@@ -34,18 +34,16 @@ from steps.clients.kube.owner import owner_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.clients.mysql.option_file import merge_settings
-from steps.cluster import client
-from steps.cluster.client import CLUSTER_LABEL, CLUSTERS, Kube
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import journal
 from steps.cluster.locks.cluster_lock import ClusterLock
-from steps.cluster.operator.old_volumes import MOST_SERVERS
-from steps.cluster.operator.startup import StartupWatch, explaining_startup, release_unstarted
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.build import with_layers
-from steps.cluster.spec.innodbcluster import (
-    DRILLS_LABEL,
-    ENVIRONMENT_LABEL,
+from steps.cluster.model import client
+from steps.cluster.model.client import CLUSTER_LABEL, CLUSTERS, Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.labels import DRILLS_LABEL, ENVIRONMENT_LABEL
+from steps.cluster.model.labels import SCRATCH_LABEL as LABEL
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.build import with_layers
+from steps.cluster.model.spec.innodbcluster import (
     ClusterRequest,
     claim_name,
     new_cluster,
@@ -54,12 +52,13 @@ from steps.cluster.spec.innodbcluster import (
     secret_name,
     version_for,
 )
-from steps.cluster.spec.innodbcluster import SCRATCH_LABEL as LABEL
-from steps.cluster.spec.profiles import Profiles
-from steps.cluster.spec.quota import fit_quota
-from steps.cluster.spec.scratch_tls import add_certificates
-from steps.cluster.spec.source import SourceSpec
-from steps.cluster.waiting import ClusterSnapshot, wait_until
+from steps.cluster.model.spec.profiles import Profiles
+from steps.cluster.model.spec.quota import fit_quota
+from steps.cluster.model.spec.scratch_tls import add_certificates
+from steps.cluster.model.spec.source import SourceSpec
+from steps.cluster.operations.creation.old_volumes import MOST_SERVERS
+from steps.cluster.operations.creation.startup import StartupWatch, explaining_startup, release_unstarted
+from steps.cluster.state.waiting import ClusterSnapshot, wait_until
 from steps.core import polling
 from steps.core.declare import artifact, input_file, option, step, target_options
 from steps.core.errors import Refused, Temporary

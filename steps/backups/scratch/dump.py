@@ -10,7 +10,7 @@ from functools import partial
 from typing import ClassVar
 
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
-from steps.backups.catalog.manifest import MANIFEST
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source, Source
 from steps.backups.dumping.dump import DumpOptions, write_dump

@@ -9,23 +9,23 @@ from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import Backup
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.dump_format.source import Source
-from steps.backups.loading.cloning import grow
-from steps.backups.loading.load import restore_from
-from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
-from steps.backups.loading.stranded_servers import wait_for_servers
 from steps.backups.physical.seeding.choice import open_backup
 from steps.backups.physical.seeding.requirements import added_settings, required_settings, version_problems
 from steps.backups.physical.seeding.seed import NotStarted, seed
+from steps.backups.restoring.cloning import grow
+from steps.backups.restoring.load import restore_from
+from steps.backups.restoring.primary import find_primary
+from steps.backups.restoring.stranded_servers import wait_for_servers
 from steps.backups.scratch.cluster import new_scratch, scratch_name, start_scratch, stop_events
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, session
 from steps.clients.mysql.option_file import settings_of
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.restores.recovery import read_recovery
-from steps.cluster.spec.innodbcluster import version_for
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.spec.innodbcluster import version_for
+from steps.cluster.state.restores.recovery import read_recovery
 from steps.core.errors import StepError, TimedOut
 from steps.core.registry import find_step
 

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
-from steps.backups.catalog.manifest import PHYSICAL
+from steps.backups.dump_format.manifest import PHYSICAL
 from steps.backups.mirror.location import Location
 from steps.core.errors import BadParameters
 

@@ -9,18 +9,18 @@ from dataclasses import asdict, replace
 from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.binlogs.archive.spans import gtids_of
-from steps.backups.binlogs.replay.plan import RecoveryPlan, RecoveryTarget, plan_recovery
+from steps.backups.binlogs.recovery_plan import RecoveryPlan, RecoveryTarget, plan_recovery
 from steps.backups.catalog.listing import Backup
 from steps.backups.encryption import Keyring
-from steps.backups.loading.load import RestoreOutputs
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding.baseline import continuing, read_baseline
 from steps.backups.recovery.run import SETTINGS, recover
+from steps.backups.restoring.load import RestoreOutputs
 from steps.backups.scratch.cluster import stop_events
 from steps.backups.scratch.records import ReplayResult
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.restores.recovery import RecoveryState, read_recovery
+from steps.cluster.state.restores.recovery import RecoveryState, read_recovery
 from steps.core.errors import StepError
 
 

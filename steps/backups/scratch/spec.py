@@ -5,14 +5,14 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from steps.backups.catalog.manifest import Manifest
+from steps.backups.dump_format.manifest import Manifest
 from steps.clients.mysql.option_file import read
-from steps.cluster.client import Kube
-from steps.cluster.spec.copy import spec_for
-from steps.cluster.spec.innodbcluster import RESERVED_VARIABLES
-from steps.cluster.spec.profiles import SCRATCH, Profiles, read_profiles
-from steps.cluster.spec.references import missing_objects
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.copy import spec_for
+from steps.cluster.model.spec.innodbcluster import RESERVED_VARIABLES
+from steps.cluster.model.spec.profiles import SCRATCH, Profiles, read_profiles
+from steps.cluster.model.spec.references import missing_objects
+from steps.cluster.model.spec.source import SourceSpec
 from steps.core.errors import BadParameters
 from steps.core.log import log
 

@@ -11,19 +11,19 @@ from typing import TYPE_CHECKING
 
 from steps.backups.status.max_age import BACKUP_DUE_HOURS
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, first
-from steps.cluster.policy._mirror import declared_mirror
-from steps.cluster.policy.backup_schedule import backup_limit
-from steps.cluster.policy.production import is_production
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
+from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
+from steps.cluster.model.policy.backup_schedule import backup_limit
+from steps.cluster.model.policy.mirror import declared_mirror
+from steps.cluster.model.policy.production import is_production
 from steps.core.advice import Advice, manual
 from steps.core.errors import StepError
-from steps.core.report.text import counted
 from steps.core.submission import submit
+from steps.core.text import counted
 
 if TYPE_CHECKING:
     from steps.backups.catalog.listing import Catalog
     from steps.clients.s3.bucket import Bucket
-    from steps.cluster.resource import Cluster
+    from steps.cluster.model.resource import Cluster
 
 BACKUP_DUE = timedelta(hours=BACKUP_DUE_HOURS)
 """Default of `BackupStatus.limit`. If the newest backup is older than this, a nightly backup was missed."""

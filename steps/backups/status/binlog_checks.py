@@ -13,10 +13,10 @@ from steps.backups.status.backups import BackupStatus
 from steps.backups.status.binlogs import GRACE, BinlogStatus, read_binlog_status
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, first
-from steps.cluster.health.servers import Server
-from steps.cluster.resource import Cluster
-from steps.cluster.restores.recovery import CHANNEL
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
+from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.facts.values import Server
+from steps.cluster.state.restores.recovery import CHANNEL
 from steps.core.errors import StepError
 
 CRITICAL_LAG_SECONDS = 3600

@@ -12,7 +12,7 @@ from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.catalog.listing import FAIL, Backup
 from steps.backups.status.stored_pieces import with_losses_after
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 
 GRACE = timedelta(minutes=2)
 """Margin added to a binlog archive's maximum lag, so that the schedule has time to restart the archiver."""

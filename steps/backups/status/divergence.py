@@ -15,12 +15,12 @@ from dataclasses import dataclass
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.client import Kube
-from steps.cluster.divergence import MemberComparison, as_member, compare_members
 from steps.cluster.health.finding import CRITICAL, Finding
-from steps.cluster.resource import Cluster
-from steps.cluster.topology import DifferentRows, Member, Topology
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.divergence import MemberComparison, as_member, compare_members
+from steps.cluster.state.topology import DifferentRows, Member, Topology
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import StepError
 from steps.core.submission import submit

@@ -7,10 +7,10 @@ from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.failures import describe, failures_of, next_of
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, OVER, nodes_of, phase_of
-from steps.cluster.client import Kube
 from steps.cluster.health.finding import WARNING, Finding, unknown
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import BACKUPS_LABEL
+from steps.cluster.model.resource import Cluster
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Refused
 from steps.core.submission import submit

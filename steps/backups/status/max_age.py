@@ -9,7 +9,7 @@ from steps.clients.kube.errors import Forbidden
 from steps.core.log import log
 
 if TYPE_CHECKING:
-    from steps.cluster.client import Kube
+    from steps.cluster.model.client import Kube
 
 BACKUP_DUE_HOURS = 30
 """Default maximum age of a backup. An older backup means that a nightly backup was missed."""

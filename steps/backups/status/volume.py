@@ -9,8 +9,8 @@ from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
 from steps.cluster.health.storage import DISK_FULL, DISK_HIGH
 from steps.core.advice import Advice, manual
 from steps.core.errors import StepError
-from steps.core.report.text import format_bytes
 from steps.core.submission import submit
+from steps.core.text import format_bytes
 
 CHECK = "backup-volume"
 _ENLARGE = "Enlarge the claim, as docs/backup-volume.md describes."

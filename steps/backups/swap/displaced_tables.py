@@ -29,8 +29,8 @@ from steps.backups.dump_format.server_schema import read_libraries
 from steps.backups.loading import objects, state
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted
-from steps.cluster.restores.scope import ExistingObjects, Scope, displaced_schema_name
-from steps.cluster.restores.state import ROLLED_BACK, SCHEMA, Restore
+from steps.cluster.state.restores.scope import ExistingObjects, Scope, displaced_schema_name
+from steps.cluster.state.restores.state import ROLLED_BACK, SCHEMA, Restore
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 

@@ -27,8 +27,8 @@ from steps.backups.swap.short_locks import TryAgain, lock_tables
 from steps.backups.swap.staging import ForeignKey, Name, TemporaryNames, create_schema_statement, live_name, qualified
 from steps.backups.swap.triggers import Trigger
 from steps.clients.mysql.connection import Connection, query, quoted
-from steps.cluster.restores.scope import ExistingObjects
-from steps.cluster.restores.state import SCHEMA, Restore
+from steps.cluster.state.restores.scope import ExistingObjects
+from steps.cluster.state.restores.state import SCHEMA, Restore
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 

@@ -30,8 +30,16 @@ from steps.backups.swap.short_locks import lock_tables, with_short_locks
 from steps.backups.swap.staging import TemporaryNames, live_name, qualified, staged_plan
 from steps.backups.swap.triggers import Trigger
 from steps.clients.mysql.connection import Connection, query, quoted
-from steps.cluster.restores.scope import read_existing_objects
-from steps.cluster.restores.state import DISCARDING, ROLLED_BACK, STAGING_PHASES, SWAP, SWAPPED, Restore, read_restores
+from steps.cluster.state.restores.scope import read_existing_objects
+from steps.cluster.state.restores.state import (
+    DISCARDING,
+    ROLLED_BACK,
+    STAGING_PHASES,
+    SWAP,
+    SWAPPED,
+    Restore,
+    read_restores,
+)
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 

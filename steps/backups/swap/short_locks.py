@@ -8,7 +8,7 @@ from typing import TypeVar
 from steps.backups.loading.rows import Target
 from steps.backups.swap.staging import Name, qualified
 from steps.clients.mysql.connection import Connection, query
-from steps.cluster.restores.state import LOCK
+from steps.cluster.state.restores.state import LOCK
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import poll_with_backoff

@@ -9,9 +9,10 @@ from dataclasses import dataclass, replace
 
 from steps.backups.dump_format.ddl_reader import CREATE_SCHEMA, create_table, statements
 from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan, TablePlan, ViewPlan
+from steps.backups.loading.tables import StagedTable
 from steps.backups.swap.displaced_tables import with_schema_name
 from steps.clients.mysql.connection import QUOTED_NAME, quoted, unquoted
-from steps.cluster.restores.state import Restore
+from steps.cluster.state.restores.state import Restore
 
 Name = tuple[str, str]
 """A schema name and the name of an object in that schema."""
@@ -119,18 +120,6 @@ def live_name(table: TablePlan) -> Name:
 
 def create_schema_statement(schema: SchemaPlan) -> str:
     return next((each.sql for each in statements(schema.ddl) if CREATE_SCHEMA.match(each.sql)), "")
-
-
-@dataclass(frozen=True, slots=True)
-class StagedTable(TablePlan):
-    """The plan for a table that is loaded into a staging schema instead of `live_schema`."""
-
-    live_schema: str
-
-    @property
-    def name(self) -> str:
-        """The table's live name, for messages."""
-        return f"{self.live_schema}.{self.meta.table}"
 
 
 def staged_plan(plan: RestorePlan, names: TemporaryNames) -> RestorePlan:

@@ -96,7 +96,7 @@ def _decompress(packed: bytes) -> bytes:
     return bytes(brotli.decompress(packed))
 
 
-def _is_offloaded(workflow: Object) -> bool:
+def is_offloaded(workflow: Object) -> bool:
     """Return whether a run's nodes are only in Argo's database."""
     return bool((workflow.get("status") or {}).get("offloadNodeStatusVersion")) and not nodes_of(workflow)
 
@@ -157,7 +157,7 @@ def resume_patch(workflow: Object, values: Mapping[str, str]) -> Object:
         raise BadParameters(f"run {name} has already finished with phase {phase_of(workflow)} and cannot be resumed")
     if spec.get("shutdown"):
         raise BadParameters(f"run {name} is being shut down ({spec['shutdown']}) and cannot be resumed")
-    if _is_offloaded(workflow):
+    if is_offloaded(workflow):
         raise BadParameters(
             f"the node status of run {name} is offloaded to the Argo server's database; resume it in the Argo UI, or "
             f"run `argo resume {name}` with ARGO_SERVER set"

@@ -56,6 +56,9 @@ _LOGIN_DENIED = 1045
 _DENIED = frozenset({1044, _LOGIN_DENIED, 1142, 1227, 1698, 3118})
 _DENIED_DURING_SWITCH = "A Router also denies a correct password while a switch of the primary is in progress."
 
+NO_QUERY_LOGS = "sql_log_off = ON, min_examined_row_limit = 4294967295"
+"""SET SESSION clause. The row limit also overrides `log_queries_not_using_indexes`, unlike `long_query_time`."""
+
 
 def connect(
     host: str,

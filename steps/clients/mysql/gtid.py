@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from steps.core.parameters.spelling import normalize
-from steps.core.report.text import counted
+from steps.core.text import counted
 
 SHOWN_CHARACTERS = 200
 Intervals = tuple[tuple[int, int], ...]

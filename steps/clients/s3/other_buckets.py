@@ -7,7 +7,7 @@ from typing import Any
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.parallel import THREADS
 from steps.clients.s3.refusals import ReadOnlyBucket
-from steps.clients.s3.retry import _SECRET_FIELD
+from steps.clients.s3.retry import SECRET_FIELD
 from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings
 from steps.core.errors import BadParameters
 
@@ -29,7 +29,7 @@ def open_other(secret: str, settings: Settings, *, may_write: bool = False, conn
     """Return the bucket. Its errors name `secret`. Without `may_write`, no write request leaves this process."""
 
     def name_secret(parsed: dict[str, Any], **_: object) -> None:
-        parsed[_SECRET_FIELD] = secret
+        parsed[SECRET_FIELD] = secret
 
     def refuse_write(model: Any, **_: object) -> None:
         if model.http["method"] not in ("GET", "HEAD"):

@@ -60,7 +60,7 @@ _HINTS = {
         "The object was replaced during the operation. Stop other writers to this location, then run this again."
     ),
 }
-_SECRET_FIELD = "TiphysSecret"
+SECRET_FIELD = "TiphysSecret"
 """The field of a response that names the client's Secret, if that is not tiphys-s3."""
 _T = TypeVar("_T")
 
@@ -123,7 +123,7 @@ def translate_errors(action: str, bucket: str) -> Iterator[None]:  # noqa: C901
         hint = _HINTS.get(code, "Check the S3 server for the cause.")
         if status in (400, 501) and re.search(r"x-amz-(sdk-)?checksum-", str(error), re.IGNORECASE):
             hint = "The server rejects checksum headers. Set `s3-checksum` to none in the ConfigMap tiphys-settings."
-        if secret := error.response.get(_SECRET_FIELD):
+        if secret := error.response.get(SECRET_FIELD):
             hint = re.sub("Secret tiphys-s3|ConfigMap tiphys-settings", f"Secret {secret}", hint)
         raise (ObjectArchived if code == "InvalidObjectState" else error_class)(
             f"{prefix}{str(error).rstrip('.')}. {hint}"

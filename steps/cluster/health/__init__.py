@@ -1,1 +1,1 @@
-"""Health checks for check-cluster, one module per subject. Data collection is separate from evaluation."""
+"""Judges the state of a cluster, with one module for each subject. The results are findings and advice."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
-from steps.cluster.client import Kube
 from steps.cluster.health.finding import WARNING, Finding, first, unknown
-from steps.cluster.operator.accounts import drop_statement, foreign_accounts, names_in_secrets
-from steps.cluster.topology import Topology
+from steps.cluster.model.client import Kube
+from steps.cluster.state.operator.accounts import drop_statement, foreign_accounts, names_in_secrets
+from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError
 
 

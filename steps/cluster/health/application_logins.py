@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
-from steps.cluster.application_account import digest
-from steps.cluster.application_login import ApplicationLogin, read_logins
-from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding, unknown
-from steps.cluster.resource import Cluster
-from steps.cluster.secret_advice import (
+from steps.cluster.health.secret_advice import (
     APPLICATION,
     disagreement_advice,
     discard_restored_advice,
     restored_password_advice,
     restored_passwords,
 )
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.model.application_account import digest
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.application_login import ApplicationLogin, read_logins
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import manual
 from steps.core.errors import StepError
 

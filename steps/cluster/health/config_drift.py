@@ -8,13 +8,14 @@ from collections.abc import Mapping, Sequence
 
 from steps.clients.mysql.option_file import has_value, same_value, settings_of
 from steps.cluster.health.finding import OK, WARNING, Finding, first
-from steps.cluster.health.servers import Server, answering
+from steps.cluster.health.servers import answering
+from steps.cluster.state.facts.values import Server
 from steps.core.advice import Risk
 from steps.core.submission import submit
 
 MEND = "run set-config to apply spec.mycnf, or add settings=NAME=VALUE to apply a new value everywhere"
 
-_PER_MEMBER = re.compile(
+PER_MEMBER = re.compile(
     r"(.*_)?(port|socket|pid_file|bind_address|dir|datadir|basedir|tmpdir|file|path|basename|index|directories)"
     r"|server_(id|uuid)|hostname|report_.*|gtid_(executed|purged|owned)|(super_)?read_only|offline_mode"
     # MySQL Shell persists this in a ClusterSet, so it is ON only on members that have restarted since they joined.
@@ -38,7 +39,7 @@ configured value.
 
 def may_differ(variable: str) -> bool:
     """Return whether it is normal for the members to have different values of a variable."""
-    return bool(_AUTOSIZED.fullmatch(variable) or _PER_MEMBER.fullmatch(variable))
+    return bool(_AUTOSIZED.fullmatch(variable) or PER_MEMBER.fullmatch(variable))
 
 
 def judge_members_settings(servers: Sequence[Server]) -> list[Finding]:
@@ -121,7 +122,7 @@ def judge_pending_settings(servers: Sequence[Server]) -> list[Finding]:
         f"{server.pod}: {name}={value} (now {server.settings[name]})"
         for server in answering(servers)
         for name, value in sorted(server.persisted.items())
-        if name in server.settings and not _PER_MEMBER.fullmatch(name) and not same_value(value, server.settings[name])
+        if name in server.settings and not PER_MEMBER.fullmatch(name) and not same_value(value, server.settings[name])
     ]
     if not pending:
         return []
@@ -129,3 +130,17 @@ def judge_pending_settings(servers: Sequence[Server]) -> list[Finding]:
     target = {"cluster": servers[0].pod.rpartition("-")[0], "allow_outage": len(servers) < 3 or None}
     restart = submit("rolling-restart", "Persisted settings wait for a restart.", Risk.DOWNTIME, **target)
     return [Finding("pending settings", WARNING, first(pending), impact, advice=[restart])]
+
+
+def judge_components(servers: Sequence[Server]) -> list[Finding]:
+    responding = answering(servers)
+    differences = [
+        f"{urn} is missing on {first(lacking)}"
+        for urn in sorted({urn for server in responding for urn in server.components})
+        if (lacking := [server.pod for server in responding if urn not in server.components])
+    ]
+    if not differences:
+        return []
+    impact = "statements that use it fail there, which includes all clients after a failover to such a member"
+    action = "make each of those members the primary with switch-primary, and install the component on it"
+    return [Finding("components", WARNING, "; ".join(differences), impact, action)]

@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
-from steps.cluster.health.facts import Facts
+from collections.abc import Sequence
+
+from steps.clients.mysql.prepared_xa import how_to_finish
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, first, unknown
-from steps.core.report.text import counted
+from steps.cluster.state.divergence import MemberComparison
+from steps.cluster.state.facts.read_servers import LONG_PREPARED_SECONDS
+from steps.cluster.state.facts.values import Facts, Server
+from steps.core.text import counted
 
 QUEUE_LIMIT = 1000
 """Queue length above which a member is lagging. A busy cluster commits this many transactions in about a second."""
+
+CHECK = "divergence"
 
 
 def judge_replication(facts: Facts) -> list[Finding]:
@@ -60,7 +67,7 @@ def judge_tables(facts: Facts) -> list[Finding]:
 
 
 def judge_restores(facts: Facts) -> list[Finding]:
-    from steps.cluster.restores.state import REPLACE_PHASES
+    from steps.cluster.state.restores.state import REPLACE_PHASES
 
     findings = []
     for restore in facts.restores:
@@ -93,3 +100,30 @@ def judge_restores(facts: Facts) -> list[Finding]:
             )
         )
     return findings
+
+
+def judge_divergence(comparison: MemberComparison) -> list[Finding]:
+    """Report differences, skipped members and leftover test tables. The diagnosis finds the members to rebuild."""
+    findings = []
+    if comparison.differences:
+        impact = "the members' data may differ although all are ONLINE, so a failover can lose writes"
+        findings.append(Finding(CHECK, CRITICAL, comparison.summary(), impact, "correct the findings above first"))
+    elif comparison.compared:
+        agreed = MemberComparison(comparison.compared, comparison.transactions)
+        findings.append(Finding(CHECK, OK, agreed.summary()))
+    if comparison.skipped:
+        advice = "run check-cluster again when all members are ONLINE and the cluster has committed a transaction"
+        findings.append(unknown(CHECK, f"not compared: {'; '.join(comparison.skipped)}", advice))
+    elif comparison.evidence_tables and not comparison.differences:
+        tables = ", ".join(comparison.evidence_tables)
+        findings.append(Finding(CHECK, OK, f"the members now agree on the test rows in {tables}, which you can drop"))
+    return findings
+
+
+def judge_prepared(servers: Sequence[Server]) -> list[Finding]:
+    """Return a warning if an XA transaction has been in the prepared state for more than `LONG_SECONDS`."""
+    xids = sorted({xid for server in servers for xid in server.prepared_xa})
+    if not xids:
+        return []
+    summary = f"at least one has been in the prepared state for over {LONG_PREPARED_SECONDS} s: {first(xids)}"
+    return [Finding("XA transactions", WARNING, summary, "writes to their rows time out", how_to_finish(xids[:5]))]

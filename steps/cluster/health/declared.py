@@ -7,16 +7,16 @@ from collections.abc import Sequence
 
 from steps.clients.kube.kubectl import kubectl
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
-from steps.cluster.policy.auto_repair import AUTO_REPAIR, RepairPolicy
-from steps.cluster.policy.backup_schedule import BackupSchedule
-from steps.cluster.policy.declaration import BACKUP_SCHEDULE, PROTECTED
-from steps.cluster.policy.declared import CONFIG_MAP, Declarations
-from steps.cluster.policy.own_keys import LABEL, Key, Mistake, effective_labels, find_mistakes
-from steps.cluster.policy.production import is_production
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
+from steps.cluster.model.labels import BACKUPS_LABEL
+from steps.cluster.model.policy.auto_repair import AUTO_REPAIR, RepairPolicy
+from steps.cluster.model.policy.backup_schedule import BackupSchedule
+from steps.cluster.model.policy.declaration import BACKUP_SCHEDULE, PROTECTED
+from steps.cluster.model.policy.declared import CONFIG_MAP, Declarations
+from steps.cluster.model.policy.own_keys import LABEL, Key, Mistake, effective_labels, find_mistakes
+from steps.cluster.model.policy.production import is_production
+from steps.cluster.model.resource import Cluster
 from steps.core.advice import manual
-from steps.core.report.text import sentence
+from steps.core.text import sentence
 
 CHECK = "declaration"
 

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from steps.clients.mysql.connection import Credentials
-from steps.cluster._standby.role import role_of
-from steps.cluster.events.handover import enabling_advice, recorded_events
-from steps.cluster.events.status import read_group_events
 from steps.cluster.health.finding import WARNING, Finding, first, unknown
-from steps.cluster.operator.accounts import sql_command
-from steps.cluster.waiting import ClusterSnapshot
-from steps.core.advice import manual
+from steps.cluster.model.standby_role import role_of
+from steps.cluster.state.events import Event, event_names, read_group_events, recorded_events
+from steps.cluster.state.operator.accounts import sql_command
+from steps.cluster.state.waiting import ClusterSnapshot
+from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import StepError
+from steps.core.submission import submit
 
 _CHECK = "events"
 _MOST_COMMANDS = 5
@@ -41,3 +43,8 @@ def check_events(snapshot: ClusterSnapshot, credentials: Credentials, namespace:
         advice = manual("\n".join([action, *commands]), reason)
         findings.append(Finding(_CHECK, WARNING, seen, means, advice=[advice]))
     return findings
+
+
+def enabling_advice(cluster: str, events: Sequence[Event]) -> Advice:
+    reason = f"The repair enables these scheduled events on the primary: {event_names(events)}."
+    return submit("repair-cluster", reason, Risk.NONE, cluster=cluster, dry_run=False)

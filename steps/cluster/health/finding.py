@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from steps.core.advice import Advice, Risk
-from steps.core.report.text import capitalized, join_names, sentence
+from steps.core.text import capitalized, join_names, sentence
 
 OK, UNKNOWN, WARNING, CRITICAL = "ok", "unknown", "warning", "critical"
 SEVERITIES = (OK, UNKNOWN, WARNING, CRITICAL)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.health.finding import OK, WARNING, Finding, first, unknown
-from steps.cluster.join_guard_event import read_guard_event
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
-from steps.cluster.topology import Topology
+from steps.cluster.model.labels import SCRATCH_LABEL
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.join_guard import read_guard_event
+from steps.cluster.state.topology import Topology
 from steps.core.advice import manual
 from steps.core.errors import StepError
 from steps.core.submission import submit

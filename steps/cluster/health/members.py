@@ -5,16 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from steps.cluster.health._saturation import saturation_advice
-from steps.cluster.health.facts import Facts
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
-from steps.cluster.health.outage import repair_command, show_repair
-from steps.cluster.health.servers import Server
+from steps.cluster.health.servers import saturation_advice
 from steps.cluster.locks import multi_primary
-from steps.cluster.topology import Topology
+from steps.cluster.state.facts.outage import repair_command, show_repair
+from steps.cluster.state.facts.values import Facts, Server
+from steps.cluster.state.topology import Topology
 from steps.core.advice import Risk
-from steps.core.report.text import counted, counted_or_no
 from steps.core.submission import submit
+from steps.core.text import counted, counted_or_no
 
 SINGLE = "group_replication_single_primary_mode"
 TOO_MANY = re.compile(r"\b1040\b")

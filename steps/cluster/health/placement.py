@@ -4,19 +4,16 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
 from typing import Any
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.cordon import Cordon
 from steps.clients.kube.pods import last_change, name_of
 from steps.clients.kube.scheduling import selector_matches
 from steps.cluster.health.finding import OK, WARNING, Finding, unknown
 from steps.cluster.locks import multi_primary as multi_primary_note
-from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
-from steps.cluster.topology import Topology
+from steps.cluster.model.operator.server_container import SERVER_CONTAINER
+from steps.cluster.state.facts.values import Placement
+from steps.cluster.state.topology import Topology
 from steps.core.advice import Risk
 from steps.core.submission import submit
 
@@ -27,50 +24,6 @@ LABELS_SECONDS = 1200.0
 Operator 9.1.0-2.2.2 was observed to update the labels up to 1000 s late, because its group monitor can block for that
 long in a single `select` call.
 """
-
-
-@dataclass(frozen=True)
-class Note:
-    """A lock that a drill or runbook holds, with the state of the workflow that took the lock.
-
-    Attributes:
-        where: Location of the lock: the cluster, a node or the drill journal.
-        workflow: Owner of the lock, or empty if it cannot be read.
-        what: Name of the runbook or fault.
-        since: Time when the lock was taken, in ISO 8601 format.
-        state: Description of the run's phase or of the lock's expiry, for messages.
-        over: Whether the lock is stale, meaning that its run will not release it.
-    """
-
-    where: str
-    workflow: str
-    what: str
-    since: str
-    state: str
-    over: bool
-
-
-@dataclass(frozen=True)
-class Placement:
-    """The Kubernetes objects that relate to a cluster.
-
-    Attributes:
-        budgets: PodDisruptionBudgets in the namespace, or None if they could not be read.
-        notes: Locks held by drills and runbooks.
-        cordoned: Cordoned nodes that run a server or have a drill's annotation, or None if nodes could not be read.
-        read_error: Reason why budgets or nodes could not be read.
-        at: Time when the objects were read.
-        zones: The zone of each node, as far as it is known.
-    """
-
-    servers: Sequence[Object]
-    routers: Sequence[Object]
-    budgets: Sequence[Object] | None
-    notes: Sequence[Note] = ()
-    cordoned: Mapping[str, Cordon | None] | None = field(default_factory=dict)
-    read_error: str = ""
-    at: datetime = field(default_factory=lambda: datetime.now(UTC))
-    zones: Mapping[str, str] = field(default_factory=dict)
 
 
 def judge_spread(placement: Placement, topology: Topology) -> list[Finding]:

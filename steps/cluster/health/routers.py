@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from steps.cluster.health.facts import Facts, Route
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
+from steps.cluster.state.facts.values import Facts, Route
 
 
 def judge_routers(facts: Facts) -> list[Finding]:

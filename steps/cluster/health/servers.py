@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from collections.abc import Sequence
+from datetime import timedelta
 
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.reserved import is_too_many_connections
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
+from steps.cluster.state.facts.values import Server
+from steps.cluster.state.operator.accounts import sql_command
+from steps.cluster.state.topology import Topology
+from steps.core.advice import Advice, manual
+from steps.core.errors import StepError
 
 CERTIFICATE_SOON, CERTIFICATE_NOW = timedelta(days=30), timedelta(days=7)
 """Warning and critical thresholds for the time until a certificate expires."""
@@ -20,58 +26,10 @@ CLOCK_APART, CLOCK_FAR = 1.0, 30.0
 LAG_SECONDS = 10.0
 """A member counts as lagging if the transaction that it is applying is older than this."""
 
-
-@dataclass(frozen=True)
-class Server:
-    """The state that one server reports about itself.
-
-    Attributes:
-        at: Time of the reading, on the local clock.
-        error: Reason why the server did not respond. If set, the fields below have their defaults.
-        persisted: Persisted variables by name, which apply at the next startup.
-        certificate_until: Expiry time of the server's TLS certificate, or None if it has no certificate.
-        connections: Number of open connections.
-        clock: Seconds by which the server's clock is ahead of the local clock.
-        clock_error: Uncertainty of `clock`, which is half of the round-trip time.
-        apply_seconds: Age of the oldest transaction being applied, or 0 if the applier is idle.
-        stored_bytes: Size of the tablespaces, redo log and binary logs, or None if it is unknown.
-        recovering: Whether a point-in-time recovery is running on the server.
-        unfinished_recovery: Backup name of an unfinished recovery, or empty if there is none.
-        recovery_channel: Whether the replication channel for recoveries exists.
-        prepared_xa: XIDs of all prepared XA transactions, if any of these transactions is old.
-        is_full: Whether `error` is error 1040, Too many connections.
-        data_bytes: Size of the tablespaces.
-    """
-
-    pod: str
-    at: datetime
-    error: str = ""
-    settings: Mapping[str, str] = field(default_factory=dict)
-    persisted: Mapping[str, str] = field(default_factory=dict)
-    certificate_until: datetime | None = None
-    connections: int = 0
-    clock: float = 0.0
-    clock_error: float = 0.0
-    apply_seconds: float = 0.0
-    stored_bytes: int | None = None
-    recovering: bool = False
-    unfinished_recovery: str = ""
-    recovery_channel: bool = False
-    prepared_xa: tuple[str, ...] = ()
-    is_full: bool = False
-    components: tuple[str, ...] = ()
-    data_bytes: int = 0
-
-    @property
-    def connections_used(self) -> float:
-        """Fraction of max_connections in use."""
-        return self.connections / max(1, int(self.settings.get("max_connections") or 151))
-
-    @property
-    def certificate_days(self) -> float | None:
-        """Days until the certificate expires, or None if there is no certificate."""
-        until = self.certificate_until
-        return None if until is None else (until - self.at).total_seconds() / 86400
+_IS_FULL = (
+    "SELECT variable_value >= @@global.max_connections FROM performance_schema.global_status"
+    " WHERE variable_name = 'Threads_connected'"
+)
 
 
 def answering(servers: Sequence[Server]) -> list[Server]:
@@ -178,3 +136,40 @@ def judge_lag(servers: Sequence[Server]) -> list[Finding]:
 def judge_silence(servers: Sequence[Server]) -> list[Finding]:
     advice = "see the findings about pods and members"
     return [unknown("servers", f"{server.pod}: {server.error}", advice) for server in servers if server.error]
+
+
+def is_full(connection: Connection) -> bool:
+    return query(connection, _IS_FULL) == [(1,)]
+
+
+def read_full_members(topology: Topology, credentials: Credentials, timeout: float) -> list[str]:
+    """Return the pods of the members that have reported their view, but would refuse an application."""
+
+    def refuses(address: str) -> bool:
+        try:
+            with session(address, SERVER_PORT, credentials, timeout=timeout, read_timeout=timeout) as connection:
+                return is_full(connection)
+        except StepError as error:
+            return is_too_many_connections(error)
+
+    return [each.pod for each in topology.members if each.pod in topology.views and refuses(each.address)]
+
+
+def judge_full_members(cluster: str, pods: Sequence[str], namespace: str) -> list[Finding]:
+    if not pods:
+        return []
+    seen = f"{', '.join(pods)} reached max_connections"
+    advice = saturation_advice(cluster, pods, namespace, seen)
+    return [Finding("connections", CRITICAL, seen, "clients get error 1040, Too many connections", advice=[advice])]
+
+
+def saturation_advice(cluster: str, pods: Sequence[str], namespace: str, seen: str) -> Advice:
+    scope = f" -n {namespace}" if namespace else ""
+    lines = [
+        "Close the connections that go through the Routers, or raise the limit, retrying until the command connects. "
+        "Then find the clients with SHOW PROCESSLIST, and make the new limit permanent with set-config.",
+        # A rolling restart would keep the old pods, because a new Router cannot connect and never becomes ready.
+        f"kubectl delete pod -l component=mysqlrouter,mysql.oracle.com/cluster={cluster}{scope}",
+        *(sql_command(namespace, pod, "SET GLOBAL max_connections = @@max_connections + 200") for pod in pods),
+    ]
+    return manual("\n".join(lines), f"{seen}.")

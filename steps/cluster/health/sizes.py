@@ -7,13 +7,13 @@ from collections.abc import Sequence
 
 from steps.clients.mysql.option_file import number_of
 from steps.cluster.health.finding import OK, Finding
-from steps.cluster.health.placement import Placement
-from steps.cluster.health.servers import Server, answering
-from steps.cluster.policy.production import is_production
-from steps.cluster.resource import Cluster
-from steps.cluster.spec import sizing
-from steps.cluster.spec.amounts import format_amount
-from steps.cluster.spec.containers import server_memory
+from steps.cluster.health.servers import answering
+from steps.cluster.model.policy.production import is_production
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec import sizing
+from steps.cluster.model.spec.amounts import format_amount
+from steps.cluster.model.spec.containers import server_memory
+from steps.cluster.state.facts.values import Placement, Server
 from steps.core.advice import Advice
 from steps.core.submission import submit
 

@@ -15,11 +15,11 @@ from datetime import UTC, datetime, timedelta
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.kube.workflows import OVER
-from steps.cluster.client import Kube
 from steps.cluster.locks import journal, multi_primary
-from steps.cluster.locks._history import HISTORY_ANNOTATION
+from steps.cluster.locks.history import HISTORY_ANNOTATION
 from steps.cluster.locks.record import ANNOTATION, SEEN_PRIMARY, ClusterLock, from_values, held_message, read_annotation
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 

@@ -10,10 +10,10 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from steps.clients.kube.retry import retry_on_conflict
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import StepError, Temporary
 
 

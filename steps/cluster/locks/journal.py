@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from steps.clients.kube.retry import retry_on_conflict
-from steps.cluster.client import Kube
 from steps.cluster.locks.record import ClusterLock, from_values
+from steps.cluster.model.client import Kube
 from steps.core.errors import BadParameters
 
 JOURNAL_CONFIGMAP = "tiphys-drills"

@@ -14,9 +14,9 @@ from typing import Any
 
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.retry import retry_on_conflict
-from steps.cluster.client import Kube
 from steps.cluster.locks.record import held_message, read_annotation
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused
 
 ANNOTATION = "tiphys.dev/topology"

@@ -12,11 +12,11 @@ from contextlib import suppress
 from datetime import UTC, datetime
 
 from steps.clients.kube.workflows import is_over, phase_of
-from steps.cluster import client
-from steps.cluster.client import Kube
 from steps.cluster.locks.cluster_lock import is_stale
 from steps.cluster.locks.record import ClusterLock, read_annotation
-from steps.cluster.resource import Cluster
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.polling import poll

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 from steps.core.advice import Advice
 
 ANNOTATION = "tiphys.dev/drill"

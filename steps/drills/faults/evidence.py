@@ -188,7 +188,7 @@ def target_pod_replaced(target: Target, evidence: Evidence) -> Proof | None:
     return pod_replaced(target.initial_pod, evidence)
 
 
-def _deleted_server_ended(target: Target, evidence: Evidence) -> Proof | None:
+def deleted_server_ended(target: Target, evidence: Evidence) -> Proof | None:
     """Return proof that the target's pod was deleted and has stopped. A finalizer can keep it for minutes."""
     terminating = replace(evidence, pods=[sample for sample in evidence.pods if sample.deleting])
     return target_pod_replaced(target, evidence) or container_replaced(

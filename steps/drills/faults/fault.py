@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.client import Kube
-from steps.cluster.topology import Member, Topology
+from steps.cluster.model.client import Kube
+from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, Proof, ServerProcess, Target
 from steps.drills.faults.samples import PodSample

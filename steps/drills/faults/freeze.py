@@ -12,7 +12,7 @@ import shlex
 from typing import Any
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.topology import Topology
+from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, Proof, ServerProcess, Target, unresponsive_since
 from steps.drills.faults.fault import Fault, FaultContext

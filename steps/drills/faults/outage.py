@@ -11,7 +11,7 @@ import threading
 import time
 from collections.abc import Sequence
 
-from steps.cluster.topology import Member, Topology
+from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError
 from steps.core.threads import map_in_threads
 from steps.drills.faults.evidence import Evidence, Proof, Target, outage_proof

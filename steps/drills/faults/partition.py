@@ -18,9 +18,9 @@ from steps.clients.kube.owner import owner_of
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.scheduling import selector_matches
 from steps.clients.mysql.connection import SERVER_PORT
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.cluster_lock import now
+from steps.cluster.model.client import Kube
 from steps.core.errors import StepError
 from steps.core.polling import poll
 from steps.drills.faults.evidence import (

@@ -6,12 +6,12 @@ using the state in the cluster lock.
 
 from __future__ import annotations
 
-from steps.cluster.topology import Topology
+from steps.cluster.state.topology import Topology
 from steps.drills.faults.evidence import (
     Evidence,
     Proof,
     Target,
-    _deleted_server_ended,
+    deleted_server_ended,
     first_effect,
     left_group_at,
     new_primary,
@@ -79,7 +79,7 @@ class DeletePod(_GracefulShutdown):
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
         """Return proof of the fault once the deleted pod has stopped and the member has left the group."""
-        return _require_group_exit(target, evidence, _deleted_server_ended(target, evidence))
+        return _require_group_exit(target, evidence, deleted_server_ended(target, evidence))
 
 
 class _ServerExit(Fault):

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
 from steps.cluster.locks.record import ClusterLock
+from steps.cluster.model.client import Kube
 from steps.core.log import log
 from steps.drills.faults.drain.fault import uncordon_all
 from steps.drills.faults.fault import FaultContext

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from steps.cluster.topology import Topology
+from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, Proof, Target, container_replaced, router_recovered
 from steps.drills.faults.fault import Fault, FaultContext

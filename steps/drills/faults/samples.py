@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready, is_terminating, name_of
-from steps.cluster.topology import Topology, View, majority_topology
+from steps.cluster.state.topology import Topology, View, majority_topology
 
 STALE_SECONDS = 1.0
 """Maximum age of a member's last reported group view. After this time, the member counts as unresponsive."""

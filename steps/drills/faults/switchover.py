@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from steps.cluster._switching.candidates import ranked_pods, unready_members, unready_refusals
-from steps.cluster._switching.review import review_switch
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.restarts.election import applier_queues, election_weights
-from steps.cluster.restarts.set_primary import move_primary
-from steps.cluster.restarts.soundness import switch_refusals, unsound_members, without
-from steps.cluster.topology import Member, Topology, read_topology
+from steps.cluster.operations.election import applier_queues, election_weights
+from steps.cluster.operations.restarts.set_primary import move_primary
+from steps.cluster.operations.restarts.soundness import switch_refusals, unsound_members, without
+from steps.cluster.operations.switching.candidates import ranked_pods, unready_members, unready_refusals
+from steps.cluster.operations.switching.review import review_switch
+from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.topology import Member, Topology, read_topology
 from steps.core.errors import Refused
 from steps.drills.faults.evidence import Target
 from steps.drills.faults.fault import FaultContext

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.drills.faults.samples import GroupSnapshot
 from steps.drills.measurement import Measurement
 from steps.drills.report.advice import Advice

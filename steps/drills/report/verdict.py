@@ -16,8 +16,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from steps.cluster.locks.record import REAP_NOW
-from steps.core.report.text import counted, counted_or_no
 from steps.core.report.verdict import Outcome, seconds
+from steps.core.text import counted, counted_or_no
 from steps.drills.measurement import Measurement
 from steps.drills.report.slowness import DegradedPeriod, sentence
 from steps.drills.workload.downtime import Downtime

@@ -7,8 +7,8 @@ from urllib.parse import urlsplit
 
 import click
 
-from steps.cluster.client import Kube
-from steps.cluster.policy.declared import with_declared
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.declared import with_declared
 from steps.core.errors import BadParameters
 from steps.drills.options import APP_URL, APP_URL_ANNOTATION, NO_APP_URL
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -113,3 +113,9 @@ def unsteady(clients: Sequence[Sequence[Attempt]], required_seconds: float, now:
     parts = [f"{sum(failed.values())} of the last {len(recent)} attempts failed ({codes})"] if failed else []
     parts += [f"{silent} of {len(clients)} clients received no response"] if silent else []
     return " and ".join(parts) or "the group was not fully ONLINE for the entire period"
+
+
+def last_acknowledged(clients: Iterable[Sequence[Attempt]]) -> float | None:
+    """Return the time of the last acknowledged write of any client, or None if there was none."""
+    ends = (next((a.end for a in reversed(attempts) if a.served), None) for attempts in clients)
+    return max((end for end in ends if end is not None), default=None)

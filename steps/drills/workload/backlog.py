@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.topology import Member, executed_gtids
+from steps.cluster.state.topology import Member, executed_gtids
 from steps.core.errors import StepError
-from steps.core.report.text import counted
+from steps.core.text import counted
 
 SAMPLE_SECONDS = 3.0
 _CONNECT_SECONDS = 2.0

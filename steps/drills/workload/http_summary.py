@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
-from steps.core.report.text import counted_or_no
 from steps.core.report.verdict import seconds
+from steps.core.text import counted_or_no
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.downtime import Downtime, downtime
 from steps.drills.workload.http_clients import Request

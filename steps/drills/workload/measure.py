@@ -24,15 +24,14 @@ from dataclasses import dataclass, replace
 from types import TracebackType
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, require_verified_router
-from steps.cluster import ledger as ledger_table
-from steps.cluster.client import Kube
-from steps.cluster.primary import primary_session
+from steps.cluster.model.client import Kube
+from steps.cluster.state import ledger as ledger_table
+from steps.cluster.state.primary import primary_session
 from steps.core.errors import BadParameters, Refused, StepError, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll
-from steps.drills.abort_limits import last_acknowledged
 from steps.drills.workload.app_endpoint import AppEndpoint, find_app_endpoint
-from steps.drills.workload.attempts import STEADY_LIMIT_SECONDS, Outcome, steady_since, unsteady
+from steps.drills.workload.attempts import STEADY_LIMIT_SECONDS, Outcome, last_acknowledged, steady_since, unsteady
 from steps.drills.workload.clock import Clock, Heartbeat, short_switch_interval
 from steps.drills.workload.downtime import Downtime, downtime
 from steps.drills.workload.http_clients import HttpClients

@@ -12,10 +12,10 @@ import mysql.connector
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.held_gtids import wait_for_gtids
-from steps.cluster import ledger as rows
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.topology import Member, Topology, read_topology
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state import ledger as rows
+from steps.cluster.state.topology import Member, Topology, read_topology
 from steps.core.errors import BadParameters, Temporary
 from steps.core.log import log
 from steps.core.polling import poll

@@ -26,7 +26,7 @@ from mysql.connector.errorcode import ER_BAD_NULL_ERROR, ER_OPTION_PREVENTS_STAT
 from mysql.connector.errors import ReadTimeoutError
 
 from steps.clients.mysql.connection import Connection, Credentials, connect, query
-from steps.cluster.join_guard import AS_PRIMARY
+from steps.cluster.state.join_guard import AS_PRIMARY
 from steps.drills.workload.attempts import Attempt, Outcome, outcome_of_error
 from steps.drills.workload.clock import Clock
 from steps.drills.workload.pace import SLOW_INTERVAL_SECONDS, Period, merged, next_turn

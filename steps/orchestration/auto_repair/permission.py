@@ -7,18 +7,18 @@ from datetime import UTC, datetime
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import NOT_COMPLETED, phase_of, suspended_nodes
-from steps.cluster.client import Kube
+from steps.clients.kube.workflows import NOT_COMPLETED, phase_of, suspended_nodes, template_of
 from steps.cluster.locks import cluster_lock
-from steps.cluster.policy.auto_repair import AUTO_REPAIR, CURES, RUNBOOKS, RepairPolicy
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.policy.settings import SETTINGS, is_switched_off
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.auto_repair import AUTO_REPAIR, CURES, RUNBOOKS, RepairPolicy
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.policy.settings import SETTINGS, is_switched_off
+from steps.cluster.model.resource import Cluster
 from steps.core.documents import lookup
 from steps.core.runbook import declarations
 from steps.orchestration.incidents.own_runs import DRAIN, active_run
 from steps.orchestration.incidents.targets import why_excluded
-from steps.orchestration.manifest import TRIGGER_LABEL, step_nodes, template_of, unfinished_runs
+from steps.orchestration.manifest import TRIGGER_LABEL, step_nodes, unfinished_runs
 
 
 def is_automatic(kube: Kube, workflow: str) -> bool:

@@ -6,10 +6,10 @@ from datetime import UTC, datetime
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
-from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL
-from steps.cluster.policy.auto_repair import AUTO_REPAIR, CURES, RepairPolicy
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.auto_repair import AUTO_REPAIR, CURES, RepairPolicy
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.runbook import priority_of

@@ -6,22 +6,22 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from steps.backups.status.divergence import rebuild_advice
-from steps.cluster._activity.load import MEMBER_ACTION
-from steps.cluster._activity.model import MemberActivity
-from steps.cluster._stalls.cures import Cures
-from steps.cluster._stalls.names import MAX_NAMES
-from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
-from steps.cluster.login import WRONG_PASSWORD, Login
-from steps.cluster.operator.startup import correction_advice, read_obstacles
-from steps.cluster.repair._fence import ACCEPT, FENCE, is_fenced
-from steps.cluster.repair.lockout import LOCK_TIMEOUT
-from steps.cluster.repair.state import Survey
-from steps.cluster.resource import Cluster
-from steps.cluster.secret_advice import disagreement_advice
+from steps.cluster.health.secret_advice import disagreement_advice
+from steps.cluster.health.stalls.cures import Cures
+from steps.cluster.health.stalls.names import MAX_NAMES
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.creation.startup import correction_advice, read_obstacles
+from steps.cluster.operations.repair.fence import ACCEPT, FENCE, is_fenced
+from steps.cluster.operations.repair.lockout import LOCK_TIMEOUT
+from steps.cluster.operations.repair.state import Survey
+from steps.cluster.state.activity.load import MEMBER_ACTION
+from steps.cluster.state.activity.model import MemberActivity
+from steps.cluster.state.login import WRONG_PASSWORD, Login
 from steps.core.advice import Advice
-from steps.core.report.text import counted, join_names, sentence
 from steps.core.submission import submit
+from steps.core.text import counted, join_names, sentence
 
 
 def then_check(action: str, reason: str, cluster: str, namespace: str, *commands: str) -> Advice:

@@ -12,13 +12,13 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.pods import name_of
-from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL, Finding
-from steps.cluster.operator.old_volumes import earlier_claims
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.creation.old_volumes import earlier_claims
 from steps.core.advice import Advice, Risk, manual
-from steps.core.report.text import sentence
 from steps.core.submission import submit
+from steps.core.text import sentence
 
 CHECK = "old volumes"
 

@@ -6,18 +6,18 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from steps.backups.status.divergence import diverged_findings
-from steps.cluster._activity.model import MemberActivity
-from steps.cluster.client import Kube
-from steps.cluster.divergence import MemberComparison, compare_members
 from steps.cluster.health.events import check_events
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, advice_of
 from steps.cluster.health.members import judge_saturation
-from steps.cluster.health.read_facts import read_errant
 from steps.cluster.health.storage import new_volume_advice
-from steps.cluster.login import Login, find_login
-from steps.cluster.repair.plan import Request, make_plan
-from steps.cluster.repair.survey import Surveyor
-from steps.cluster.waiting import ClusterSnapshot, read_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.operations.repair.plan import Request, make_plan
+from steps.cluster.operations.repair.survey import Surveyor
+from steps.cluster.state.activity.model import MemberActivity
+from steps.cluster.state.divergence import MemberComparison, compare_members
+from steps.cluster.state.facts.read_facts import read_errant
+from steps.cluster.state.login import Login, find_login
+from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from steps.core.advice import Advice
 from steps.orchestration.diagnosis import causes, group
 from steps.orchestration.diagnosis.deleted import recreated_cluster, unfinished_deletion

@@ -6,15 +6,15 @@ import os
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from steps.cluster import client
-from steps.cluster.policy.protection import ASKS
+from steps.clients.kube.workflows import arguments_of
+from steps.cluster.model import client
+from steps.cluster.model.policy.protection import ASKS
 from steps.core.advice import CLAIMED, CLAIMS, Advice, Risk, check_cluster, manual
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import as_text
 from steps.core.runbook import Declaration, declarations
 from steps.core.threads import start_daemon
-from steps.orchestration.manifest import arguments_of
 
 DIAGNOSIS_SECONDS = 60
 

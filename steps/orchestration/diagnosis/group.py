@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Container
 from dataclasses import replace
 
-from steps.cluster.health.outage import OVERDUE_MINUTES
-from steps.cluster.repair import _fence
-from steps.cluster.repair.errant import with_uuids
-from steps.cluster.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan, replaced, unfenced
-from steps.cluster.repair.state import Survey
+from steps.cluster.operations.repair import fence
+from steps.cluster.operations.repair.errant import with_uuids
+from steps.cluster.operations.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan, replaced, unfenced
+from steps.cluster.operations.repair.state import Survey
+from steps.cluster.state.facts.outage import OVERDUE_MINUTES
 from steps.core.advice import Advice, Risk, check_cluster, manual
-from steps.core.report.text import join_names, sentence
 from steps.core.submission import submit
+from steps.core.text import join_names, sentence
 from steps.orchestration.diagnosis.causes import then_check, wait_then_check
 from steps.orchestration.diagnosis.resources import Resources
 
@@ -23,7 +23,7 @@ def is_futile(action: Action, to_rebuild: Container[str | None]) -> bool:
 
 def repair_advice(survey: Survey, request: Request, plan: Plan, resources: Resources, namespace: str) -> list[Advice]:
     """Return the ways to a running group, or nothing if `plan` has nothing to do."""
-    if _fence.is_fenced(survey) and not request.lifts_fence:
+    if fence.is_fenced(survey) and not request.lifts_fence:
         request = replace(request, lifts_fence=True)
         plan = make_plan(survey, request)
     return _ways_to_repair(survey, request, plan, resources, namespace)
@@ -79,7 +79,7 @@ def run_advice(survey: Survey, request: Request, plan: Plan, namespace: str) -> 
         parts.append(f"spreads to all members: {'; '.join(plan.spreads)}")
     accepted = ["unreachable"] if request.accept_unreachable else []
     if request.lifts_fence:
-        accepted.append(_fence.ACCEPT)
+        accepted.append(fence.ACCEPT)
         parts.append("the cluster may be fenced on purpose, because another one has taken over its writes")
     advice = submit(
         "repair-cluster",

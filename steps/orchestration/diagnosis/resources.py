@@ -12,25 +12,25 @@ from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.pods import has_condition, name_of
 from steps.clients.kube.quantities import amount
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
-from steps.cluster.health.outage import DAMAGED, DISK_FULL, is_on_lost_node, why_absent
-from steps.cluster.health.read_volumes import read_volumes
-from steps.cluster.health.servers import Server
-from steps.cluster.health.storage import DISK_IMPACT, Volume, resize_advice
+from steps.cluster.health.storage import DISK_IMPACT, resize_advice
 from steps.cluster.locks import cluster_lock
-from steps.cluster.operator.resources import server_resources, spec_resources
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.repair.pods import CONTAINER
-from steps.cluster.repair.state import Survey
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.resources import server_resources, spec_resources
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.repair.pods import CONTAINER
+from steps.cluster.operations.repair.state import Survey
+from steps.cluster.state.facts.outage import DAMAGED, DISK_FULL, is_on_lost_node, why_absent
+from steps.cluster.state.facts.read_volumes import read_volumes
+from steps.cluster.state.facts.values import Server, Volume
 from steps.core.advice import Advice, Risk, check_cluster
 from steps.core.documents import lookup
 from steps.core.errors import StepError
-from steps.core.report.text import sentence
 from steps.core.submission import submit
+from steps.core.text import sentence
 from steps.core.timestamps import parse_time
-from steps.orchestration.inspection.space import with_remedies
+from steps.orchestration.diagnosis.space import with_remedies
 
 FREE_BYTES = 4 * 2**20
 """A volume with less free space counts as full."""

@@ -6,16 +6,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from steps.clients.mysql.connection import Credentials
-from steps.cluster._activity.model import MemberActivity
-from steps.cluster._activity.read import read_activity
-from steps.cluster._stalls.cures import Cures
-from steps.cluster._stalls.findings import judge_sessions, judge_shortages
-from steps.cluster._stalls.routers import check_routers
-from steps.cluster.client import Kube
-from steps.cluster.health._saturation import judge_full_members, read_full_members
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
-from steps.cluster.repair.state import Survey
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.health.servers import judge_full_members, read_full_members
+from steps.cluster.health.stalls.cures import Cures
+from steps.cluster.health.stalls.findings import judge_sessions, judge_shortages
+from steps.cluster.health.stalls.routers import check_routers
+from steps.cluster.model.client import Kube
+from steps.cluster.operations.repair.state import Survey
+from steps.cluster.state.activity.model import MemberActivity
+from steps.cluster.state.activity.read import read_activity
+from steps.cluster.state.waiting import ClusterSnapshot
 
 
 @dataclass(frozen=True, kw_only=True)

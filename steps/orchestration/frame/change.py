@@ -20,38 +20,38 @@ from typing import Any, ClassVar, Generic, TypeVar, cast
 
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import Credentials
-from steps.cluster import client
-from steps.cluster._standby.fence import changing_standby
-from steps.cluster._standby.role import role_of
-from steps.cluster._switching.pending import wait_for_group_action
-from steps.cluster._switching.review import review_switch
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.events.handover import keeping_events
-from steps.cluster.join_guard import guarding_joins
-from steps.cluster.join_guard_event import update_guard_events
+from steps.cluster.health.primary_state import primary_state_warnings
 from steps.cluster.locks import cluster_lock, journal
-from steps.cluster.locks._history import History, HistoryStore
+from steps.cluster.locks.history import History, HistoryStore
 from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.migration.record import active_move, move_refusals
-from steps.cluster.policy import approved_plan, protection
-from steps.cluster.policy.auto_repair import CURES, RepairPolicy
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.policy.production import is_production, is_protected
-from steps.cluster.primary_state import primary_state_warnings
-from steps.cluster.resource import Cluster
-from steps.cluster.restarts.soundness import warn_of_unsound_members
-from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.move_record import active_move, move_refusals
+from steps.cluster.model.policy import approved_plan, protection
+from steps.cluster.model.policy.auto_repair import CURES, RepairPolicy
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.policy.production import is_production, is_protected
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.standby_role import role_of
+from steps.cluster.operations.event_handover import keeping_events
+from steps.cluster.operations.join_guard import guarding_joins
+from steps.cluster.operations.join_guard_event import update_guard_events
+from steps.cluster.operations.restarts.soundness import warn_of_unsound_members
+from steps.cluster.operations.standby_fence import changing_standby
+from steps.cluster.operations.switching.pending import wait_for_group_action
+from steps.cluster.operations.switching.review import review_switch
+from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.advice import Advice, offer_only
 from steps.core.declare import TargetOptions
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.outputs import reporting_unchanged
-from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 from steps.core.runbook import Declaration, declarations
 from steps.core.termination import refuse_if_stopped, stop_on_sigterm
+from steps.core.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 from steps.orchestration.auto_repair.permission import automatic_refusals, is_automatic
 from steps.orchestration.frame.result import complete_summary
 from steps.orchestration.frame.signatures import found_is_optional

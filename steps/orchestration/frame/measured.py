@@ -8,12 +8,12 @@ from contextlib import contextmanager, suppress
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from steps.cluster._standby.role import role_of
-from steps.cluster._switching.rules import LONG_PAUSE_SECONDS
-from steps.cluster.primary import primary_session
-from steps.cluster.topology import read_topology
+from steps.cluster.model.standby_role import role_of
+from steps.cluster.operations.switching.rules import LONG_PAUSE_SECONDS
+from steps.cluster.state.primary import primary_session
+from steps.cluster.state.topology import read_topology
 from steps.core.errors import StepError, Temporary, VerdictFail
-from steps.core.report.text import counted
+from steps.core.text import counted
 from steps.core.threads import start_daemon
 from steps.drills.workload.measure import (
     RESTART_INTERVAL_SECONDS,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.cluster._switching.rules import LONG_PAUSE_SECONDS
-from steps.cluster.locks._history import History
-from steps.core.report.text import format_duration, wrapped
+from steps.cluster.locks.history import History
+from steps.cluster.operations.switching.rules import LONG_PAUSE_SECONDS
+from steps.core.text import format_duration, wrapped
 
 
 def complete_summary(summary: str, history: History, earlier_actions: Sequence[str]) -> str:

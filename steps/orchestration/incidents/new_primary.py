@@ -11,12 +11,12 @@ import json
 from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.retry import retry_on_conflict
-from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.record import SEEN_PRIMARY
-from steps.cluster.policy.declared import may_be_on
-from steps.cluster.resource import Cluster
-from steps.cluster.topology import Topology
+from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.policy.declared import may_be_on
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.orchestration.incidents import own_runs

@@ -7,12 +7,12 @@ from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import _is_offloaded, is_over, phase_of
+from steps.clients.kube.workflows import arguments_of, is_offloaded, is_over, phase_of
 from steps.cluster.locks import cluster_lock
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 from steps.core.runbook import Disruption, declarations
 from steps.orchestration.incidents.start import parse_event_time
-from steps.orchestration.manifest import arguments_of, is_dry_run, step_nodes
+from steps.orchestration.manifest import is_dry_run, step_nodes
 
 DRAIN = "drain-measure"
 _STEPS = {step: effect for each in declarations().values() for step, effect in each.disruptions.items()}
@@ -59,7 +59,7 @@ def active_run(
         arguments = arguments_of(run)
         if is_dry_run(arguments) or cluster not in (None, arguments.get("cluster")):
             continue
-        for node in _assumed_nodes(run) if _is_offloaded(run) else step_nodes(run):
+        for node in _assumed_nodes(run) if is_offloaded(run) else step_nodes(run):
             if node.get("templateName") not in steps:
                 continue
             started, finished = (parse_event_time(node.get(key) or "") for key in ("startedAt", "finishedAt"))

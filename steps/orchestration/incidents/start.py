@@ -18,8 +18,8 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
-from steps.cluster.client import Kube
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.core import timestamps
 from steps.core.errors import BadParameters
 from steps.core.log import log

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from steps.cluster.operator.names import ROUTER_POD
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
+from steps.cluster.model.labels import SCRATCH_LABEL
+from steps.cluster.model.operator.names import ROUTER_POD
+from steps.cluster.model.resource import Cluster
 
 INCIDENTS_LABEL = "tiphys.dev/incidents"
 """InnoDBCluster label that, if set to "on", enables incident reports for server failures and unexpected failovers."""

@@ -12,30 +12,30 @@ from steps.backups.status.binlog_checks import read_archiving
 from steps.backups.status.last_run import check_last_backup
 from steps.backups.status.max_age import read_backup_limit
 from steps.backups.status.volume import check_backup_volume
-from steps.cluster._standby.role import role_of
-from steps.cluster._standby.status import judge_role
-from steps.cluster.client import Kube
-from steps.cluster.health._certificates import check_certificates
-from steps.cluster.health._replicas import check_replicas
 from steps.cluster.health.accounts import check_accounts
 from steps.cluster.health.application_logins import check_logins
+from steps.cluster.health.certificates import check_certificates
 from steps.cluster.health.declared import judge_declaration, suggest_protection
 from steps.cluster.health.finding import Finding, health
 from steps.cluster.health.join_guard import check_join_guard
-from steps.cluster.health.read_facts import REGISTRATION_SECONDS, read_facts_of_snapshot
-from steps.cluster.health.read_kube import read_config, read_placement
-from steps.cluster.health.read_servers import read_servers
-from steps.cluster.health.read_volumes import read_volumes
+from steps.cluster.health.move import check_move
+from steps.cluster.health.replicas import check_replicas
 from steps.cluster.health.sizes import suggest_sizes
-from steps.cluster.login import find_login
-from steps.cluster.migration.status import check_move
-from steps.cluster.policy.declared import read_declarations
-from steps.cluster.topology import server_addresses
-from steps.cluster.waiting import read_settled_cluster
+from steps.cluster.health.standby import judge_role
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.declared import read_declarations
+from steps.cluster.model.standby_role import role_of
+from steps.cluster.state.facts.read_facts import REGISTRATION_SECONDS, read_facts_of_snapshot
+from steps.cluster.state.facts.read_kube import read_config, read_placement
+from steps.cluster.state.facts.read_servers import read_servers
+from steps.cluster.state.facts.read_volumes import read_volumes
+from steps.cluster.state.login import find_login
+from steps.cluster.state.topology import server_addresses
+from steps.cluster.state.waiting import read_settled_cluster
 from steps.core.advice import Advice, ranked
 from steps.orchestration.diagnosis.diagnose import diagnose
+from steps.orchestration.diagnosis.space import with_remedies
 from steps.orchestration.inspection.judge import Inspection, judge_all
-from steps.orchestration.inspection.space import with_remedies
 from steps.orchestration.schedules.status import check_schedules
 
 

@@ -7,17 +7,13 @@ from dataclasses import dataclass, field
 
 from steps.backups.status.backups import BackupStatus, judge_backups
 from steps.backups.status.binlog_checks import Archiving, judge_archiving, judge_recovery
-from steps.cluster.divergence import MemberComparison
 from steps.cluster.health import config_drift, data, members, placement, routers, servers, storage
-from steps.cluster.health._components import judge_components
-from steps.cluster.health.divergence import judge_divergence
-from steps.cluster.health.facts import Facts
+from steps.cluster.health.config_drift import judge_components
+from steps.cluster.health.data import judge_divergence, judge_prepared
 from steps.cluster.health.finding import WARNING, Finding, unknown
-from steps.cluster.health.placement import Placement
-from steps.cluster.health.prepared_xa import judge_prepared
-from steps.cluster.health.servers import Server
-from steps.cluster.health.storage import Volume
-from steps.cluster.operator.names import config_map
+from steps.cluster.model.operator.names import config_map
+from steps.cluster.state.divergence import MemberComparison
+from steps.cluster.state.facts.values import Facts, Placement, Server, Volume
 from steps.orchestration.diagnosis.diagnose import Diagnosis
 
 

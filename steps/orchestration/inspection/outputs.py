@@ -13,8 +13,8 @@ from pathlib import Path
 import click
 
 from steps.backups.status.backups import BackupStatus
-from steps.cluster._stalls.findings import CHECKS as SESSION_CHECKS
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, advice_of, first, health
+from steps.cluster.health.stalls.findings import CHECKS as SESSION_CHECKS
 from steps.core import advice, polling
 from steps.core.declare import artifact, parameter
 from steps.core.errors import FoundCritical, FoundWarning, StepError

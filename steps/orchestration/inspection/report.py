@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Any
 
 from steps.cluster.health.finding import CRITICAL, OK, SEVERITIES, UNKNOWN, WARNING, Finding, health
-from steps.cluster.health.servers import Server
+from steps.cluster.state.facts.values import Server
 from steps.core.report import page
 from steps.core.report.junit import Suite
 from steps.core.report.page import Tile
-from steps.core.report.text import counted
+from steps.core.text import counted
 from steps.orchestration.inspection.examine import CheckedCluster
 from steps.orchestration.inspection.metrics import gauges
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from steps.cluster._activity.model import Owner
-from steps.cluster._stalls import findings, routers
-from steps.cluster._stalls.screen import oldest_transactions
-from steps.cluster._stalls.waits import find_pileups
 from steps.cluster.health.finding import CRITICAL, OK
+from steps.cluster.health.stalls import findings, routers
+from steps.cluster.health.stalls.screen import oldest_transactions
+from steps.cluster.health.stalls.waits import find_pileups
+from steps.cluster.state.activity.model import Owner
 from steps.orchestration.diagnosis.diagnose import Diagnosis
 
 NOT_READ = -1

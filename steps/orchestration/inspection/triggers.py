@@ -11,8 +11,8 @@ import time
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready, name_of
-from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
+from steps.cluster.model.client import Kube
 from steps.core import polling
 from steps.core.errors import StepError
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core import polling
 from steps.core.log import log
 from steps.core.timestamps import format_time

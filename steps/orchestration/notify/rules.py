@@ -13,9 +13,9 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from steps.clients.kube.workflows import OVER, nodes_of, suspended_nodes
-from steps.cluster.policy.auto_repair import AUTO_REPAIR
+from steps.cluster.model.policy.auto_repair import AUTO_REPAIR
 from steps.core.errors import FoundCritical
-from steps.core.runbook import _never_ends
+from steps.core.runbook import is_endless
 from steps.core.timestamps import format_time
 from steps.orchestration.manifest import TRIGGER_LABEL
 from steps.orchestration.notify.message import RECOVERY, Message
@@ -85,7 +85,7 @@ class Rules:
             if key.startswith(("approval/", "pending/")) and key not in waiting and is_settled:
                 self._wait_ended(key, condition, runs)
         for run in active:
-            if _never_ends(run.template):
+            if is_endless(run.template):
                 started = [
                     node["startedAt"] for node in run.nodes if (node["type"], node["phase"]) == ("Pod", "Running")
                 ]

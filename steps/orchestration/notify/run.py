@@ -12,9 +12,9 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY, Failure, failures_of
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import FAILED, is_over, nodes_of, outputs_of, phase_of
+from steps.clients.kube.workflows import FAILED, is_over, nodes_of, outputs_of, phase_of, template_of
 from steps.core.parameters.spelling import normalize
-from steps.orchestration.manifest import TRIGGER_LABEL, template_of
+from steps.orchestration.manifest import TRIGGER_LABEL
 
 TEST_TEMPLATE, INCIDENT_TEMPLATE = "notify-test", "incident-report"
 INCIDENT_TRIGGERS = ("alertmanager", "watch", "check")

@@ -8,8 +8,8 @@ import re
 from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
-from steps.cluster.client import Kube
-from steps.cluster.policy.settings import SETTINGS
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.settings import SETTINGS
 
 NOTIFY_SECRET = "tiphys-notify"
 URLS_KEY, HEARTBEAT_KEY = "urls", "heartbeat-url"

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from typing import TypeVar
 
 from steps.clients.kube.errors import Conflict
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core import polling
 from steps.core.errors import BadParameters, Temporary
 from steps.core.log import log

@@ -6,7 +6,7 @@ import os
 from datetime import UTC, datetime
 
 from steps.clients.kube.failures import next_of
-from steps.cluster import client
+from steps.cluster.model import client
 from steps.core import advice
 from steps.core.declare import option, step
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME

@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.orchestration.manifest import TRIGGER_LABEL

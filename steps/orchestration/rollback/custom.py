@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING, Any
 from steps.core.errors import Refused
 
 if TYPE_CHECKING:
-    from steps.cluster.client import Kube
     from steps.cluster.locks.hold import HeldLock
     from steps.cluster.locks.record import ClusterLock
+    from steps.cluster.model.client import Kube
 
 FUNCTION, FOLDER = "TIPHYS_ROLLBACK", "TIPHYS_ROLLBACK_PATH"
 """Environment variables with the rollback as `module:function`, and the folder that contains the module."""

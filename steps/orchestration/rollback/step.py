@@ -10,19 +10,19 @@ from typing import TypeVar
 from steps.clients.kube.errors import Unreachable
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import Connection
-from steps.cluster import client
-from steps.cluster._switching.pending import wait_for_group_action
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.events.handover import keeping_events, resume_events
-from steps.cluster.join_guard import guarding_joins
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.locks.journal import Entry
-from steps.cluster.options import workflow as workflow_option
-from steps.cluster.primary import primary_session
-from steps.cluster.resource import Cluster
-from steps.cluster.work_tables import remove_leftovers
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.options import workflow as workflow_option
+from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.event_handover import keeping_events, resume_events
+from steps.cluster.operations.join_guard import guarding_joins
+from steps.cluster.operations.switching.pending import wait_for_group_action
+from steps.cluster.state.primary import primary_session
+from steps.cluster.state.work_tables import remove_leftovers
 from steps.core.declare import step, target_options
 from steps.core.errors import StepError
 from steps.core.log import log

@@ -7,14 +7,15 @@ from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
-from steps.cluster.client import Kube
-from steps.cluster.policy.backup_schedule import schedule_of
-from steps.cluster.resource import Cluster
-from steps.cluster.waiting import is_being_created
+from steps.clients.kube.workflows import template_of
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.backup_schedule import schedule_of
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.waiting import is_being_created
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.timestamps import format_time
-from steps.orchestration.manifest import TTL, template_of, unfinished_runs
+from steps.orchestration.manifest import TTL, unfinished_runs
 from steps.orchestration.records import read_record, write_record
 from steps.orchestration.schedules.start import BACKUP, create_run, new_workflow
 

@@ -6,10 +6,10 @@ reset it. If the label is removed anyway, the CronWorkflow runs within a minute 
 
 from __future__ import annotations
 
-from steps.cluster._standby.role import role_of
-from steps.cluster.client import Kube
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.model.standby_role import role_of
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.orchestration.schedules.mirrors import select_mirrors
@@ -31,12 +31,12 @@ def set_idle(kube: Kube, *, idle: bool) -> None:
         log("schedule-interval-not-changed", schedule=SCHEDULE, why=str(error))
 
 
-def _has_second_site(kube: Kube) -> bool:
+def has_second_site(kube: Kube) -> bool:
     """Return whether a mirror or a follower must be supervised."""
     return bool(select_mirrors(kube)) or any(role_of(each).must_be_fenced for each in kube.clusters())
 
 
 def resume_if_needed(kube: Kube) -> None:
     """Restore the schedule's normal interval. `reap` calls this, because it runs more often than the idle schedule."""
-    if any(select_clusters(kube, label)[0] for label in (BINLOGS_LABEL, JOIN_GUARD)) or _has_second_site(kube):
+    if any(select_clusters(kube, label)[0] for label in (BINLOGS_LABEL, JOIN_GUARD)) or has_second_site(kube):
         set_idle(kube, idle=False)

@@ -5,11 +5,11 @@ from collections.abc import Sequence
 import click
 
 from steps.clients.kube.api import Object
-from steps.cluster.client import Kube
-from steps.cluster.policy._mirror import MIRROR_ANNOTATION, declared_mirror
-from steps.cluster.policy.declared import Declarations, read_declarations
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import SCRATCH_LABEL
+from steps.cluster.model.policy.declared import Declarations, read_declarations
+from steps.cluster.model.policy.mirror import MIRROR_ANNOTATION, declared_mirror
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import BadParameters
 from steps.orchestration.manifest import run_manifest
 from steps.orchestration.schedules.start import VERIFY, annotated_parameters

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object
-from steps.cluster.policy.backup_schedule import BackupSchedule
+from steps.cluster.model.policy.backup_schedule import BackupSchedule
 from steps.core.timestamps import require_time
 from steps.orchestration.schedules.idle import SCHEDULE
 

@@ -10,13 +10,13 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, INSTANCE_LABEL, phase_of
-from steps.cluster._standby.role import FOLLOW
-from steps.cluster.client import Kube
-from steps.cluster.policy._mirror import MIRROR
-from steps.cluster.policy.declared import CONFIG_MAP, read_declarations
-from steps.cluster.policy.own_keys import allows_pruning
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, SCRATCH_LABEL
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import BACKUPS_LABEL, SCRATCH_LABEL
+from steps.cluster.model.policy.declared import CONFIG_MAP, read_declarations
+from steps.cluster.model.policy.mirror import MIRROR
+from steps.cluster.model.policy.own_keys import allows_pruning
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.standby_role import FOLLOW
 from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log

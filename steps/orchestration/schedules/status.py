@@ -15,18 +15,18 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.pods import name_of
-from steps.cluster.client import Kube
 from steps.cluster.health.finding import WARNING, Finding, unknown
-from steps.cluster.policy.backup_schedule import schedule_of
-from steps.cluster.policy.declaration import DOMAIN, JOIN_GUARD
-from steps.cluster.policy.declared import CONFIG_MAP
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL, GAME_DAY_LABEL
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL, GAME_DAY_LABEL
+from steps.cluster.model.policy.backup_schedule import schedule_of
+from steps.cluster.model.policy.declaration import DOMAIN, JOIN_GUARD
+from steps.cluster.model.policy.declared import CONFIG_MAP
+from steps.cluster.model.resource import Cluster
 from steps.core.advice import manual
 from steps.core.errors import BadParameters
 from steps.core.parameters import describe
 from steps.core.registry import steps_of
-from steps.core.report.text import sentence
+from steps.core.text import sentence
 from steps.orchestration.schedules import start
 from steps.orchestration.schedules.idle import SCHEDULE
 from steps.orchestration.schedules.missed import missed_run

@@ -2,11 +2,11 @@
 
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.connection import query
-from steps.cluster._activity.load import OWN_SESSIONS_SQL
-from steps.cluster._standby.fence import Primary
-from steps.cluster.operator.accounts import is_internal, names_in_secrets
+from steps.cluster.operations.standby_fence import Primary
+from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
+from steps.cluster.state.operator.accounts import is_internal, names_in_secrets
 from steps.migration.accounts import with_grantees
-from steps.migration.other_writers import _UNBOUND_ACCOUNTS, _lasting
+from steps.migration.other_writers import UNBOUND_ACCOUNTS, lasting_rows
 
 _ACCOUNTS = "SELECT CAST(user AS CHAR), CAST(host AS CHAR), account_locked = 'Y' FROM mysql.user ORDER BY 1, 2"
 _SESSIONS = """
@@ -31,7 +31,7 @@ class Exemptions:
         self._administrator = primary.credentials.user
         self._operator_accounts = names_in_secrets(primary.kube, primary.topology.cluster)
         self._accounts = query(connection, _ACCOUNTS)
-        self._exempt = with_grantees(connection, {name for (name,) in query(connection, _UNBOUND_ACCOUNTS)})
+        self._exempt = with_grantees(connection, {name for (name,) in query(connection, UNBOUND_ACCOUNTS)})
         if any(role in self._exempt for (role,) in query(connection, _MANDATORY_ROLES)):
             self._exempt = {f"{user}@{host}" for user, host, _ in self._accounts}
 
@@ -65,7 +65,7 @@ class Exemptions:
                 if each[0] not in of_steps and each[1] in users and not self._is_internal(each[1])
             }
 
-        return sorted({user for _, user in _lasting(read)})
+        return sorted({user for _, user in lasting_rows(read)})
 
     def _is_internal(self, user: str) -> bool:
         return is_internal(user, self._operator_accounts)

@@ -8,8 +8,8 @@ from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import Gtid, GtidSet, describe_gtids
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster._standby.fence import Primary
-from steps.cluster.repair.errant import uuids_of, with_uuids
+from steps.cluster.operations.repair.errant import uuids_of, with_uuids
+from steps.cluster.operations.standby_fence import Primary
 from steps.core.errors import Temporary
 from steps.core.polling import poll
 from steps.core.threads import start_daemon

@@ -7,14 +7,15 @@ from dataclasses import replace
 from steps.backups.loading.read_only import writable
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT
-from steps.cluster._standby.fence import Primary, control_primary, open_primary
-from steps.cluster._standby.role import Phase, Role, change_role, role_of
-from steps.cluster.client import Kube
-from steps.cluster.events.status import ENABLED, Event, _read_events, read_group_events, set_status
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.login import router_login
-from steps.cluster.repair.lockout import REFUSALS, try_write
-from steps.cluster.write_check import prove_write
+from steps.cluster.model.client import Kube
+from steps.cluster.model.standby_role import Phase, Role, change_role, role_of
+from steps.cluster.operations.event_handover import set_status
+from steps.cluster.operations.repair.lockout import REFUSALS, try_write
+from steps.cluster.operations.standby_fence import Primary, control_primary, open_primary
+from steps.cluster.operations.write_check import prove_write
+from steps.cluster.state.events import ENABLED, Event, read_events, read_group_events
+from steps.cluster.state.login import router_login
 from steps.core.errors import Temporary
 from steps.core.log import log
 
@@ -38,7 +39,7 @@ def open_cluster(kube: Kube, cluster: str) -> None:
                 return
             primary.lift_fence()
             role = change_role(kube, cluster, role, replace(role, opened_at=role.opened_at or time.time()))
-            _enable_recorded(primary, role, _read_events(primary.connection))
+            _enable_recorded(primary, role, read_events(primary.connection))
             change_role(kube, cluster, role, replace(role, phase=Phase.PRIMARY))
 
     retry_temporary(attempt, FAILOVER_SECONDS)

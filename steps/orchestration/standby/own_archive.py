@@ -8,8 +8,8 @@ from datetime import UTC, datetime, timedelta
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import Kube
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import TimedOut
 from steps.core.polling import poll
 from steps.orchestration.manifest import run_manifest

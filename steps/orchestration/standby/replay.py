@@ -7,8 +7,8 @@ from contextlib import ExitStack, closing
 
 from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.backups.binlogs.impact.checks import TransactionRefused
-from steps.backups.binlogs.replay.channel import CONNECT_SECONDS, _check_applier, _start_channel, _status
-from steps.backups.binlogs.replay.feed import AHEAD_BYTES, KEEPALIVE_SECONDS, _OutputLog
+from steps.backups.binlogs.replay.channel import CONNECT_SECONDS, channel_status, check_applier, start_channel
+from steps.backups.binlogs.replay.feed import AHEAD_BYTES, KEEPALIVE_SECONDS, OutputLog
 from steps.backups.binlogs.replay.source_server import serve
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
@@ -16,9 +16,9 @@ from steps.clients.mysql.binlog.events import Event
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster._standby.fence import Primary
-from steps.cluster.join_guard import BACKUP_LOCK_SQL
-from steps.cluster.restores.recovery import remove_channel
+from steps.cluster.operations.standby_fence import Primary
+from steps.cluster.state.join_guard import BACKUP_LOCK_SQL
+from steps.cluster.state.restores.recovery import remove_channel
 from steps.core.errors import StepError, Temporary
 from steps.core.polling import now
 from steps.orchestration.standby.changes import Unappliable, for_standby
@@ -80,19 +80,19 @@ class Replay:
         self._server = self._channel.enter_context(serve(connection.local_address, version, feed))
         self._channel.callback(feed.ended.set)
         self._channel.callback(remove_channel, connection)
-        _start_channel(connection, self._server)
+        start_channel(connection, self._server)
         self._connected_at = now()
         return feed
 
     def _check_channel(self) -> None:
         connection = self._primary.connection
         try:
-            _check_applier(connection)
+            check_applier(connection)
         except TransactionRefused as error:
             raise Unappliable(error.gtid, f"error {error.number}: {error.detail}") from error
         if self._server.failure:
             raise self._server.failure
-        [(state, message)] = _status(connection, "connection_status", "service_state, last_error_message")
+        [(state, message)] = channel_status(connection, "connection_status", "service_state, last_error_message")
         if state == "OFF":
             raise Temporary(f"The primary stopped reading the archive: {message or 'its channel was stopped'}")
         if state == "ON":
@@ -117,7 +117,7 @@ class _Feed:
         self._number = source.first_missing(position)
         self._sent = position
         self._last_sent: Gtid | None = None
-        self._output = _OutputLog()
+        self._output = OutputLog()
         self._unconfirmed: deque[tuple[GtidSet, int]] = deque()
         self._first_connection = threading.Lock()
         self._end_of_connection: Exception = Temporary("The primary has lost its connection to this step.")

@@ -13,9 +13,9 @@ from steps.backups.encryption import Keyring
 from steps.backups.mirror.location import Location
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
-from steps.cluster._standby.role import Role
-from steps.cluster._standby.status import Successor
-from steps.cluster.repair.errant import uuids_of
+from steps.cluster.model.standby_role import Role
+from steps.cluster.operations.repair.errant import uuids_of
+from steps.cluster.state.follower import Successor
 from steps.core.polling import now
 from steps.orchestration.standby.records import promoted_cluster, standing_demotion
 

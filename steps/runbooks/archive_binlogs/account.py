@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from steps.clients.mysql.connection import Connection, Credentials, query
-from steps.cluster.operator.accounts import ARCHIVER
+from steps.cluster.state.operator.accounts import ARCHIVER
 from steps.core.log import log
 
 USER = ARCHIVER

@@ -18,7 +18,7 @@ from steps.backups.binlogs.members import MemberLog
 from steps.backups.catalog.listing import Backup, finished_backups
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket, ObjectExists
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 from steps.core.log import log
 
 

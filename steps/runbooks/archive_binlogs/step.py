@@ -16,16 +16,16 @@ from steps.backups.encryption import Keyring
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.cluster_set import read_cluster_set
-from steps.cluster.credentials import root_credentials
-from steps.cluster.operator.accounts import account_for
-from steps.cluster.policy.declared import may_be_on
-from steps.cluster.resource import Cluster
-from steps.cluster.restores.state import read_restores
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
-from steps.cluster.topology import server_addresses
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.model.policy.declared import may_be_on
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.cluster_set import read_cluster_set
+from steps.cluster.state.operator.accounts import account_for
+from steps.cluster.state.restores.state import read_restores
+from steps.cluster.state.topology import server_addresses
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log

@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from steps.cluster.policy.auto_repair import PURGE, REPAIR, RESIZE, RepairPolicy
+from steps.cluster.model.policy.auto_repair import PURGE, REPAIR, RESIZE, RepairPolicy
 from steps.core.advice import Advice, Risk
 
 RUNS_PER_HOUR = 3

@@ -16,11 +16,11 @@ from steps.clients.kube.quantities import amount
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.kube.workflows import suspended_nodes
 from steps.clients.s3.time_limits import short_time_limits
-from steps.cluster import client
 from steps.cluster.health.finding import CRITICAL
-from steps.cluster.health.outage import OVERDUE_MINUTES
-from steps.cluster.policy.auto_repair import AUTO_REPAIR, REPAIR, RESIZE, RepairPolicy
-from steps.cluster.policy.declared import with_declared
+from steps.cluster.model import client
+from steps.cluster.model.policy.auto_repair import AUTO_REPAIR, REPAIR, RESIZE, RepairPolicy
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.state.facts.outage import OVERDUE_MINUTES
 from steps.core.advice import Advice, manual, offer_only
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import StepError, Temporary

@@ -9,15 +9,16 @@ from datetime import timedelta
 
 from steps.backups.catalog.leases import REMOVING, read_lease
 from steps.backups.catalog.listing import Backup, Catalog, read_catalog
-from steps.backups.catalog.manifest import Manifest
 from steps.backups.catalog.verifications import FAIL
-from steps.backups.dump_format.layout import InvalidDump, backup_prefix
+from steps.backups.documents import InvalidDump
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import DecryptionError, Keyring
 from steps.backups.physical.base import Base
 from steps.backups.physical.stored import missing_object
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
-from steps.core.report.text import counted, format_bytes
+from steps.core.text import counted, format_bytes
 
 BASE_AGE_DAYS = 7
 OUTGROWN_SHARE = 0.5

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from steps.cluster.restarts.election import DEFAULT_WEIGHT, MAX_CAUGHT_UP_QUEUE, choose_primary
-from steps.cluster.topology import Member
+from steps.cluster.operations.election import DEFAULT_WEIGHT, MAX_CAUGHT_UP_QUEUE, choose_primary
+from steps.cluster.state.topology import Member
 
 
 def least_likely_primary(secondaries: Sequence[Member], weights: Mapping[str, int], queues: Mapping[str, int]) -> str:

@@ -9,17 +9,17 @@ from datetime import UTC, datetime
 from steps.backups.binlogs.commits import read_commits
 from steps.backups.binlogs.first_commit import first_commit
 from steps.backups.binlogs.members import read_logs
-from steps.backups.catalog.data_time import Freshness
+from steps.backups.dump_format.freshness import Freshness
 from steps.backups.dumping.snapshot import ServerBusy
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import ANSWER_SECONDS, executed
-from steps.cluster._activity.read import read_member
-from steps.cluster.topology import Member, Topology
+from steps.cluster.state.activity.read import read_member
+from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.polling import poll_with_backoff
-from steps.core.report.text import counted, join_names
+from steps.core.text import counted, join_names
 
 WAIT_SECONDS = 60.0
 FIRST_CHOICE_SECONDS = 2.0

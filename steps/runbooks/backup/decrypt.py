@@ -13,8 +13,8 @@ from typing import IO, Protocol
 
 import click
 
-from steps.backups.catalog.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format.layout import DONE, backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format.source import S3Source, Source, read_all
 from steps.clients.s3.bucket import Bucket, Upload
 from steps.clients.s3.folders import FOLDER

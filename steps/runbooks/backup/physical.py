@@ -11,11 +11,12 @@ from datetime import UTC, datetime
 from importlib.metadata import version
 from typing import Any
 
-from steps.backups.catalog.data_time import Freshness
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
-from steps.backups.catalog.manifest import PHYSICAL, Manifest
 from steps.backups.catalog.origin import origin_fields
+from steps.backups.documents import dumps
 from steps.backups.dump_format import layout
+from steps.backups.dump_format.freshness import Freshness
+from steps.backups.dump_format.manifest import PHYSICAL, Manifest
 from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.dumping.dump import check_objects
 from steps.backups.dumping.writer import BackupWriter
@@ -120,7 +121,7 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
         # To detect such a name collision, check that this backup's placeholder is the only file in the folder.
         if len(bucket.keys(prefix)) > 1:
             raise Temporary(taken)
-        writer.mark(f"{OPERATOR_REQUESTS}/{options.name}", layout.dumps(origin_fields(options.namespace)))
+        writer.mark(f"{OPERATOR_REQUESTS}/{options.name}", dumps(origin_fields(options.namespace)))
         recording = _record_as_chosen(writer, cipher, credentials, options)
         with _dial(credentials, options) as connection:
             after, end = _gtid_executed(connection), datetime.now(UTC)

@@ -12,9 +12,9 @@ from steps.backups.physical.donor_session import (
     holder,
 )
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
-from steps.cluster import client
-from steps.cluster.credentials import root_credentials
-from steps.cluster.topology import server_addresses
+from steps.cluster.model import client
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.topology import server_addresses
 from steps.core.declare import parameter, step, target_options
 from steps.core.errors import Temporary
 from steps.core.log import log

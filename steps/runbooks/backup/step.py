@@ -12,9 +12,9 @@ from typing import Any
 import click
 
 from steps.backups.catalog.leases import read_lease
-from steps.backups.catalog.manifest import PHYSICAL, Manifest
 from steps.backups.catalog.verifications import record_damage
 from steps.backups.dump_format.histograms import read_histograms
+from steps.backups.dump_format.manifest import PHYSICAL, Manifest
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source_settings import read_settings
@@ -26,27 +26,27 @@ from steps.backups.dumping.source_member import choose_source
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.backups.encryption import Keyring
 from steps.backups.loading.missing import MOST_NAMES
-from steps.backups.loading.unfinished import refuse_unfinished_restore
 from steps.backups.physical.base import DamagedBase
 from steps.backups.physical.monitor import DdlDelayed, DonorNeeded
+from steps.backups.restoring.unfinished import refuse_unfinished_restore
 from steps.backups.status.divergence import find_diverged, write_receipt
 from steps.backups.status.volume import room_advice
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import StorageFull
-from steps.cluster import client
-from steps.cluster.credentials import root_credentials
-from steps.cluster.divergence import as_member, compare_members
-from steps.cluster.events.status import ENABLED, read_group_events
-from steps.cluster.health.read_facts import read_errant
-from steps.cluster.operator.accounts import names_in_secrets
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.restarts.election import election_weights
-from steps.cluster.restarts.soundness import without
-from steps.cluster.spec.source import SourceSpec
-from steps.cluster.topology import QUEUES_SQL, Member, Topology, read_topology
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.model import client
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.spec.source import SourceSpec
+from steps.cluster.operations.election import election_weights
+from steps.cluster.operations.restarts.soundness import without
+from steps.cluster.state.divergence import as_member, compare_members
+from steps.cluster.state.events import ENABLED, read_group_events
+from steps.cluster.state.facts.read_facts import read_errant
+from steps.cluster.state.operator.accounts import names_in_secrets
+from steps.cluster.state.topology import QUEUES_SQL, Member, Topology, read_topology
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import check_cluster, offer
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
@@ -54,9 +54,9 @@ from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
 from steps.core.rate_limit import RateLimiter
-from steps.core.report.text import join_names
 from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
+from steps.core.text import join_names
 from steps.runbooks.backup.base_choice import BASE_AGE_DAYS, BaseChoice, BaseFinder, describe_choice
 from steps.runbooks.backup.base_member import least_likely_primary
 from steps.runbooks.backup.catch_up import CatchUp

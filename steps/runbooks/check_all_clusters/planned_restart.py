@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
-from steps.cluster.health.placement import Note
+from steps.cluster.state.facts.values import Note
 from steps.core.runbook import Disruption, lock_owner
 from steps.orchestration.inspection.examine import CheckedCluster
 

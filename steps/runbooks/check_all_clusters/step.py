@@ -10,14 +10,14 @@ from steps.backups.status.backups import BackupStatus, backup_status, read_backu
 from steps.backups.status.max_age import read_backup_limit
 from steps.clients.kube.workflows import is_over
 from steps.clients.s3.time_limits import short_time_limits
-from steps.cluster import client
-from steps.cluster.client import Kube
 from steps.cluster.health.declared import judge_missing
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
-from steps.cluster.operator.old_volumes import clusters_with_claims
-from steps.cluster.policy.declared import Declarations, read_declarations
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import CREATED_BY_ANNOTATION, SCRATCH_LABEL
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import CREATED_BY_ANNOTATION, SCRATCH_LABEL
+from steps.cluster.model.policy.declared import Declarations, read_declarations
+from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.creation.old_volumes import clusters_with_claims
 from steps.core import polling
 from steps.core.declare import option, step
 from steps.core.errors import Refused, StepError

@@ -7,11 +7,11 @@ import click
 from steps.backups.mirror.checks import check_mirrors
 from steps.backups.status.backups import catalog_or_error, read_backups
 from steps.clients.s3.time_limits import short_time_limits
-from steps.cluster import client
-from steps.cluster.client import Kube
 from steps.cluster.health.declared import suggest_protection
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
-from steps.cluster.policy.declared import read_declarations, with_declared
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.declared import read_declarations, with_declared
 from steps.core import polling
 from steps.core.declare import option, step, target_options
 from steps.core.log import log

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, close, query, session
 from steps.clients.mysql.gtid import Gtid
-from steps.cluster.topology import Member
+from steps.cluster.state.topology import Member
 
 IDLE_TIMEOUT_SECONDS = 3
 """Idle time after which the server ends a hold, in case the step hangs or its node is lost."""

@@ -8,7 +8,7 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import wait_for_gtids
-from steps.cluster.topology import Member, Topology, executed_gtids
+from steps.cluster.state.topology import Member, Topology, executed_gtids
 from steps.core.errors import Temporary
 from steps.core.log import Progress, log
 from steps.core.polling import poll

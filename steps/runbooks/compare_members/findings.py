@@ -7,7 +7,7 @@ from collections.abc import Hashable, Mapping
 from dataclasses import asdict, dataclass, field
 
 from steps.backups.dump_format.key_ranges import Value
-from steps.core.report.text import counted, join_names
+from steps.core.text import counted, join_names
 
 EQUAL, DIFFERENT, INCOMPLETE = "equal", "different", "incomplete"
 MAX_LINES, MAX_TABLE_LINES = 100, 10

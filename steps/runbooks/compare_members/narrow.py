@@ -11,7 +11,7 @@ from steps.backups.dump_format.columns import Column, as_text
 from steps.backups.dump_format.key_ranges import KeyRange, Value, can_split_by, literal, parse_value, value_sql
 from steps.backups.dump_format.row_reader import TableSource
 from steps.clients.mysql.connection import Connection, query
-from steps.core.report.text import counted
+from steps.core.text import counted
 from steps.runbooks.compare_members.findings import Groups, group_members
 from steps.runbooks.compare_members.views import Views
 

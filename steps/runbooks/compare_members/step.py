@@ -15,19 +15,19 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.backups.status.divergence import diverged_findings
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.name_pattern import PATTERNS, NamePattern, quote_if_needed, split_patterns, suggestion
-from steps.cluster import client
-from steps.cluster import options as shared
-from steps.cluster.credentials import root_credentials
-from steps.cluster.divergence import MemberComparison
-from steps.cluster.topology import DIFFERENT_ROWS, DifferentRows, Member, read_topology
-from steps.cluster.waiting import read_cluster
+from steps.cluster.model import client
+from steps.cluster.model import options as shared
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.divergence import MemberComparison
+from steps.cluster.state.topology import DIFFERENT_ROWS, DifferentRows, Member, read_topology
+from steps.cluster.state.waiting import read_cluster
 from steps.core.advice import check_cluster
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, FoundCritical, FoundWarning, Refused
 from steps.core.log import log, progress
 from steps.core.parameters import OBJECT_NAME
 from steps.core.rate_limit import RateLimiter
-from steps.core.report.text import DRY_RUN, counted
+from steps.core.text import DRY_RUN, counted
 from steps.runbooks.compare_members.compare import compare, online_members
 from steps.runbooks.compare_members.findings import EQUAL, MAX_LINES, State
 from steps.runbooks.compare_members.tables import Table, list_tables

@@ -31,7 +31,7 @@ from steps.backups.dumping.watchdog import mark_sessions, read_waiters, watch_sn
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session, translate_error
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import wait_for_gtids
-from steps.cluster.topology import Member
+from steps.cluster.state.topology import Member
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import now, poll

@@ -5,8 +5,8 @@ import re
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.connection import QUOTED_NAME, unquoted
 from steps.clients.mysql.name_pattern import NameList
-from steps.cluster.application_account import default_user
-from steps.cluster.operator.accounts import is_internal
+from steps.cluster.model.application_account import default_user
+from steps.cluster.state.operator.accounts import is_internal
 from steps.core.errors import BadParameters
 
 

@@ -11,8 +11,15 @@ import click
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Connection, query, quoted, session
 from steps.clients.mysql.password_hash import hash_like, matches
-from steps.cluster import options as shared
-from steps.cluster.application_account import (
+from steps.cluster.health.secret_advice import (
+    APPLICATION,
+    disagreement_advice,
+    restored_password_advice,
+    restored_passwords,
+    rotation_advice,
+)
+from steps.cluster.model import options as shared
+from steps.cluster.model.application_account import (
     ACCOUNT,
     PRIVILEGES,
     UNFINISHED,
@@ -23,22 +30,15 @@ from steps.cluster.application_account import (
     is_secret_of,
     read_accounts,
 )
-from steps.cluster.operator.accounts import sql_command
-from steps.cluster.primary import primary_session
-from steps.cluster.secret_advice import (
-    APPLICATION,
-    disagreement_advice,
-    restored_password_advice,
-    restored_passwords,
-    rotation_advice,
-)
-from steps.cluster.spec.innodbcluster import new_password
+from steps.cluster.model.spec.innodbcluster import new_password
+from steps.cluster.state.operator.accounts import sql_command
+from steps.cluster.state.primary import primary_session
 from steps.core.advice import Advice, Risk, manual, offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.parameters import OBJECT_NAME
-from steps.core.report.text import wrapped
 from steps.core.submission import submit
+from steps.core.text import wrapped
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.create_database import names
 from steps.runbooks.create_database.runbook import RUNBOOK

@@ -12,25 +12,25 @@ from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.impact.checks import read_copy
 from steps.backups.binlogs.values import parse_gtids
 from steps.backups.catalog.listing import FAIL, Backup, read_catalog
-from steps.backups.loading import stored_request
+from steps.backups.restoring import stored_request
+from steps.clients.kube.workflows import template_of
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.bucket import Bucket
-from steps.cluster._standby.fence import open_primary
-from steps.cluster._standby.role import CREATE, DEMOTE, Phase, Role, role_of
-from steps.cluster.client import Kube
-from steps.cluster.operator.old_volumes import MOST_SERVERS, leftover_claims
-from steps.cluster.repair.errant import with_uuids
-from steps.cluster.resource import Cluster
-from steps.cluster.restores.recovery import read_recovery
-from steps.cluster.restores.state import read_restores
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL, CREATED_BY_ANNOTATION
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import BINLOGS_LABEL, CREATED_BY_ANNOTATION
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.standby_role import CREATE, DEMOTE, Phase, Role, role_of
+from steps.cluster.operations.creation.old_volumes import MOST_SERVERS, leftover_claims
+from steps.cluster.operations.repair.errant import with_uuids
+from steps.cluster.operations.standby_fence import open_primary
+from steps.cluster.state.restores.recovery import read_recovery
+from steps.cluster.state.restores.state import read_restores
 from steps.core.advice import Risk, manual
 from steps.core.errors import BadParameters, Refused
 from steps.core.parameters.spelling import duration_seconds
-from steps.core.report.text import join_names, sentence
 from steps.core.submission import submit
-from steps.orchestration.manifest import template_of
+from steps.core.text import join_names, sentence
 from steps.orchestration.standby.local_writes import LocalWrites
 from steps.orchestration.standby.records import Kind, Record, new_standby_id, read_records
 from steps.orchestration.standby.source import Source

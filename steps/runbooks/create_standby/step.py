@@ -11,27 +11,29 @@ from steps.clients.kube.pods import is_ready
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster import client
-from steps.cluster._standby.fence import control_primary, open_primary
-from steps.cluster._standby.role import CREATE, FOLLOW, Role, change_role, role_of
-from steps.cluster._standby.status import FollowerStatus, judge_role, status_of
-from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL, OK, Finding, advice_of, health
-from steps.cluster.options import dry_run as dry_run_option
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.policy.protection import asks_for_approval
-from steps.cluster.resource import Cluster
-from steps.cluster.spec import options as spec_options
-from steps.cluster.spec.build import describe_size
-from steps.cluster.spec.creation import preview_cluster
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, SETTINGS
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.health.standby import judge_role
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import BACKUPS_LABEL
+from steps.cluster.model.options import dry_run as dry_run_option
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.policy.protection import asks_for_approval
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec import options as spec_options
+from steps.cluster.model.spec.build import describe_size
+from steps.cluster.model.spec.creation import preview_cluster
+from steps.cluster.model.spec.innodbcluster import SETTINGS
+from steps.cluster.model.spec.source import SourceSpec
+from steps.cluster.model.standby_role import CREATE, FOLLOW, Role, change_role, role_of
+from steps.cluster.operations.standby_fence import control_primary, open_primary
+from steps.cluster.state.follower import FollowerStatus, status_of
 from steps.core.advice import offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import FoundCritical, Refused, Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll
-from steps.core.report.text import DRY_RUN, format_duration, join_names, numbered, sentence
+from steps.core.text import DRY_RUN, format_duration, join_names, numbered, sentence
 from steps.orchestration.frame.change import AWAITS_APPROVAL
 from steps.orchestration.standby.exemptions import Exemptions
 from steps.orchestration.standby.opening import FAILOVER_SECONDS

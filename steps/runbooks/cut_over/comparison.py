@@ -20,12 +20,12 @@ from steps.clients.mysql.binlog.stream import SourceLost, follow
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster.migration.status import Position, read_status
-from steps.cluster.repair.errant import with_uuids
-from steps.cluster.replication_wait import wait_until_applied
-from steps.cluster.topology import Topology
+from steps.cluster.operations.repair.errant import with_uuids
+from steps.cluster.state.move_channel import Position, read_status
+from steps.cluster.state.replication_wait import wait_until_applied
+from steps.cluster.state.topology import Topology
 from steps.core.rate_limit import RateLimiter
-from steps.core.report.text import counted
+from steps.core.text import counted
 from steps.core.threads import map_in_threads
 from steps.migration.channel import Channel
 from steps.migration.definitions import differences_of

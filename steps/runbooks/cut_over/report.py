@@ -8,14 +8,14 @@ from importlib.metadata import version
 from pathlib import Path
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT
-from steps.cluster.migration.record import Move
+from steps.cluster.model.move_record import Move
 from steps.core.advice import check_cluster, manual, offer
 from steps.core.declare import artifact, parameter
 from steps.core.outputs import outputs_folder
 from steps.core.report.page import render
-from steps.core.report.text import wrapped
 from steps.core.report.verdict import MARKS, Outcome
 from steps.core.submission import submit
+from steps.core.text import wrapped
 
 
 @dataclass(frozen=True)

@@ -12,25 +12,25 @@ from urllib.parse import quote, unquote
 import click
 
 from steps.backups.comparison.inventory import Inventory, read_inventory
-from steps.backups.loading.primary import find_primary
 from steps.backups.loading.read_only import writable
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.primary import find_primary
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster import options as shared
 from steps.cluster.locks.hold import lock_refusals
-from steps.cluster.migration.record import Move, Phase, last_move, update
-from steps.cluster.migration.status import read_status
-from steps.cluster.replication_wait import wait_until_applied
-from steps.cluster.topology import read_topology
+from steps.cluster.model import options as shared
+from steps.cluster.model.move_record import Move, Phase, last_move, update
+from steps.cluster.state.move_channel import read_status
+from steps.cluster.state.replication_wait import wait_until_applied
+from steps.cluster.state.topology import read_topology
 from steps.core.advice import Risk, check_cluster, offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import poll
-from steps.core.report.text import wrapped
 from steps.core.termination import fail_on_sigterm
+from steps.core.text import wrapped
 from steps.core.threads import map_in_threads
 from steps.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
 from steps.migration.behavior import Behavior
@@ -38,7 +38,7 @@ from steps.migration.blocker import Blocker, split_blockers
 from steps.migration.channel import Channel, open_channel
 from steps.migration.definitions import differences_of
 from steps.migration.ending import freeze, open_cluster, settle
-from steps.migration.logins import _login_blockers
+from steps.migration.logins import login_blockers
 from steps.migration.obstacle import FUNCTIONS, LOGINS, SERVER_VARIABLES, TIME_ZONE, Obstacle, cures
 from steps.migration.other_writers import can_freeze, exempt_obstacles, find_other_writers
 from steps.migration.source import COUNTER, Schemas, SourceServer, read_position
@@ -194,7 +194,7 @@ class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         with self.source.session() as source:
             accounts = choose_accounts(source, channel.connection, found.move)
             others = find_other_writers(source, self.options.accepted_users)
-            blockers = [*_login_blockers(source, accounts, found.move, self.snapshot)]
+            blockers = [*login_blockers(source, accounts, found.move, self.snapshot)]
             blockers += self._behavior_blockers(source, found.move)
             unaccepted, accepted = split_blockers(blockers, self._accepted())
             exempt = exempt_obstacles(source, accounts, self.options.accepted_users)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection
 
 from steps.clients.mysql.connection import Connection, query
-from steps.cluster.migration.status import Position
+from steps.cluster.state.move_channel import Position
 from steps.core.errors import StepError
 from steps.migration.accounts import Accounts
 from steps.migration.other_writers import exempt_accounts, find_other_writers

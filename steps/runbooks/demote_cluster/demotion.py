@@ -8,17 +8,16 @@ from functools import cached_property, partial
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.time_limits import short_time_limits
-from steps.cluster._standby.fence import Primary, control_primary, open_primary
-from steps.cluster._standby.role import SKIPPED, SKIPPED_SUFFIX, Phase, Role, change_role, role_of
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.events.handover import recorded_events
-from steps.cluster.events.status import read_group_events
-from steps.cluster.options import resubmit
+from steps.cluster.model.options import resubmit
+from steps.cluster.model.standby_role import SKIPPED, SKIPPED_SUFFIX, Phase, Role, change_role, role_of
+from steps.cluster.operations.standby_fence import Primary, control_primary, open_primary
+from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.events import read_group_events, recorded_events
 from steps.core.advice import Risk, manual, offer
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
-from steps.core.report.text import join_names
 from steps.core.termination import fail_on_sigterm
+from steps.core.text import join_names
 from steps.orchestration.frame.change import Change, Plan
 from steps.orchestration.standby.opening import FAILOVER_SECONDS, alter_events
 from steps.orchestration.standby.own_archive import patience, run_schedule_now, running_archive, wait_until_archived

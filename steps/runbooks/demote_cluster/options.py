@@ -4,9 +4,9 @@ from dataclasses import dataclass
 
 import click
 
-from steps.cluster import options as shared
-from steps.cluster._standby.role import SKIPPED
-from steps.cluster._switching import rules
+from steps.cluster.model import options as shared
+from steps.cluster.model.standby_role import SKIPPED
+from steps.cluster.operations.switching import rules
 from steps.core.declare import option_field, parameter
 from steps.core.parameters import Text
 

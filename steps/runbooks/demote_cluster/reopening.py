@@ -4,7 +4,7 @@ from contextlib import closing
 from dataclasses import replace
 
 from steps.clients.s3.bucket import Bucket
-from steps.cluster._standby.role import Phase, Role, role_of
+from steps.cluster.model.standby_role import Phase, Role, role_of
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.submission import submit

@@ -4,16 +4,16 @@ import time
 from collections.abc import Collection, Iterator
 
 from steps.clients.mysql.connection import query
-from steps.cluster._activity.kill import kill_if_connected
-from steps.cluster._activity.read import activity_session
-from steps.cluster._standby.fence import Primary
-from steps.cluster._switching.quiet import QuietWait, read_open_work, record_ended
-from steps.cluster._switching.rules import SwitchRules, is_short
-from steps.cluster.join_guard import EVENT
-from steps.cluster.locks._history import HistoryStore
+from steps.cluster.locks.history import HistoryStore
+from steps.cluster.operations.kill import kill_if_connected
+from steps.cluster.operations.standby_fence import Primary
+from steps.cluster.operations.switching.quiet import QuietWait, read_open_work, record_ended
+from steps.cluster.operations.switching.rules import SwitchRules, is_short
+from steps.cluster.state.activity.read import activity_session
+from steps.cluster.state.join_guard import EVENT
 from steps.core.errors import StepError
 from steps.core.polling import poll
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.migration.other_writers import find_other_writers
 from steps.orchestration.standby.exemptions import Exemptions
 from steps.runbooks.demote_cluster.options import PROCEDURES

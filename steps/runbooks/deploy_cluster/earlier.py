@@ -10,24 +10,25 @@ from typing import Any
 
 from steps.backups.binlogs.archive.documents import FOLDER
 from steps.backups.catalog.listing import read_catalog
-from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.source import S3Source, read_all
 from steps.backups.like import sized_like
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.time_limits import short_time_limits
-from steps.cluster.client import Kube
-from steps.cluster.operator.old_volumes import earlier_claims, servers_for
-from steps.cluster.policy.declaration import DRILLS, ENVIRONMENT, JOIN_GUARD
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.resource import Cluster
-from steps.cluster.spec import innodbcluster
-from steps.cluster.spec.copy import spec_for
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL, CREATED_BY_ANNOTATION, DEFAULT_REQUEST, ClusterRequest
-from steps.cluster.spec.references import excessive_access, exists, missing_objects
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import BINLOGS_LABEL, CREATED_BY_ANNOTATION
+from steps.cluster.model.policy.declaration import DRILLS, ENVIRONMENT, JOIN_GUARD
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec import innodbcluster
+from steps.cluster.model.spec.copy import spec_for
+from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest
+from steps.cluster.model.spec.references import excessive_access, exists, missing_objects
+from steps.cluster.model.spec.source import SourceSpec
+from steps.cluster.operations.creation.old_volumes import earlier_claims, servers_for
 from steps.core.advice import manual
 from steps.core.errors import Refused, StepError
 from steps.orchestration.diagnosis.deleted import ask_for_version, newest_backup

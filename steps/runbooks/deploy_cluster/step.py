@@ -9,29 +9,24 @@ from typing import Any
 
 import click
 
-from steps.backups.loading import stored_request
+from steps.backups.restoring import stored_request
 from steps.clients.kube.errors import Conflict
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials
-from steps.cluster import options as shared
-from steps.cluster.client import Kube
-from steps.cluster.cluster_set import cluster_set_of
-from steps.cluster.operator.accounts import revoke_foreign_access
-from steps.cluster.operator.data_volumes import class_in_spec
-from steps.cluster.operator.old_volumes import OldVolumes, claim_of, describe_old_data, leftover_claims, unused_claims
-from steps.cluster.operator.rejection import rejection_error
-from steps.cluster.operator.resources import spec_resources
-from steps.cluster.operator.startup import StartupWatch, explaining_startup
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.resource import Cluster
-from steps.cluster.spec import gitops
-from steps.cluster.spec import options as spec_options
-from steps.cluster.spec.amounts import differences, parse_cpu, parse_memory, resized
-from steps.cluster.spec.build import describe_size
-from steps.cluster.spec.containers import server_memory
-from steps.cluster.spec.creation import create_cluster, creation_warnings, plan_cluster
-from steps.cluster.spec.innodbcluster import (
-    CREATED_BY_ANNOTATION,
+from steps.cluster.model import options as shared
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import CREATED_BY_ANNOTATION
+from steps.cluster.model.operator.data_volumes import class_in_spec
+from steps.cluster.model.operator.resources import spec_resources
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec import gitops
+from steps.cluster.model.spec import options as spec_options
+from steps.cluster.model.spec.amounts import differences, parse_cpu, parse_memory, resized
+from steps.cluster.model.spec.build import describe_size
+from steps.cluster.model.spec.containers import server_memory
+from steps.cluster.model.spec.creation import create_cluster, creation_warnings, plan_cluster
+from steps.cluster.model.spec.innodbcluster import (
     KEEP,
     SETTINGS,
     VERSION,
@@ -41,8 +36,20 @@ from steps.cluster.spec.innodbcluster import (
     drills_of,
     even_count_warning,
 )
-from steps.cluster.spec.secrets import without_secrets
-from steps.cluster.waiting import (
+from steps.cluster.model.spec.secrets import without_secrets
+from steps.cluster.operations.creation.old_volumes import (
+    OldVolumes,
+    claim_of,
+    describe_old_data,
+    leftover_claims,
+    unused_claims,
+)
+from steps.cluster.operations.creation.rejection import rejection_error
+from steps.cluster.operations.creation.startup import StartupWatch, explaining_startup
+from steps.cluster.operations.write_check import prove_write
+from steps.cluster.state.cluster_set import cluster_set_of
+from steps.cluster.state.operator.accounts import revoke_foreign_access
+from steps.cluster.state.waiting import (
     OPERATOR_SECONDS,
     ClusterRejected,
     ClusterSnapshot,
@@ -50,12 +57,11 @@ from steps.cluster.waiting import (
     read_settled_cluster,
     wait_until,
 )
-from steps.cluster.write_check import prove_write
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import Refused, Temporary
 from steps.core.log import log
 from steps.core.polling import now, poll_until
-from steps.core.report.text import counted, sentence
+from steps.core.text import counted, sentence
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.deploy_cluster.earlier import Earlier, find_earlier
 from steps.runbooks.deploy_cluster.runbook import RUNBOOK

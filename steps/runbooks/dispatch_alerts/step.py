@@ -14,10 +14,10 @@ from datetime import UTC, datetime, timedelta
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import has_not_started
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.resource import Cluster
+from steps.clients.kube.workflows import arguments_of, has_not_started
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.core.declare import option, parameter, step
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
@@ -25,7 +25,7 @@ from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.core.polling import poll
 from steps.orchestration.incidents.start import REPORT, Request, start_once
 from steps.orchestration.incidents.targets import cluster_of, why_excluded
-from steps.orchestration.manifest import TEMPLATE_LABEL, arguments_of
+from steps.orchestration.manifest import TEMPLATE_LABEL
 from steps.runbooks.dispatch_alerts import rules
 from steps.runbooks.dispatch_alerts.mapping import MAPPING, Action, AlertSettings, parse_settings
 from steps.runbooks.dispatch_alerts.payload import FORMAT, Alert, describe, parse_alerts

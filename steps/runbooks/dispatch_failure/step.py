@@ -7,10 +7,10 @@ from datetime import UTC, datetime, timedelta
 
 import click
 
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.policy.declared import may_be_on
-from steps.cluster.resource import Cluster
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.declared import may_be_on
+from steps.cluster.model.resource import Cluster
 from steps.core.declare import option_field, parameter, step
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME, Text

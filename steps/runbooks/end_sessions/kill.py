@@ -5,11 +5,11 @@ from __future__ import annotations
 import time
 
 from steps.clients.mysql.connection import Connection, query
-from steps.cluster._activity.kill import kill_if_connected
-from steps.cluster._activity.load import OWN_SESSIONS_SQL, query_load
-from steps.cluster._activity.model import Owner, Session
-from steps.cluster._activity.read import POLL_SECONDS, query_session
-from steps.cluster._stalls.names import Kill
+from steps.cluster.health.stalls.names import Kill
+from steps.cluster.operations.kill import kill_if_connected
+from steps.cluster.state.activity.load import OWN_SESSIONS_SQL, query_load
+from steps.cluster.state.activity.model import Owner, Session
+from steps.cluster.state.activity.read import POLL_SECONDS, query_session
 from steps.core.log import log
 from steps.runbooks.end_sessions.request import Named
 

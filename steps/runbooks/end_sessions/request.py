@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from steps.cluster._activity.model import Session
-from steps.cluster._stalls.names import MAX_NAMES, Kill, fingerprint
+from steps.cluster.health.stalls.names import MAX_NAMES, Kill, fingerprint
+from steps.cluster.state.activity.model import Session
 from steps.core.errors import BadParameters
 
 _NAME = re.compile(r"(?P<ordinal>[0-9]{1,2}):(?P<id>[1-9][0-9]{0,9})(?::(?P<fingerprint>[0-9a-f]{8}))?")

@@ -10,24 +10,24 @@ from functools import cached_property
 import click
 
 from steps.clients.mysql.connection import Connection, Credentials
-from steps.cluster._activity.load import IDLE_SECONDS
-from steps.cluster._activity.model import MemberActivity, Owner, Session, describe_sessions, printable
-from steps.cluster._activity.read import PodAddress, activity_session, read_activity
-from steps.cluster._stalls.cures import Cures, describe_loss
-from steps.cluster._stalls.findings import describe_pileup
-from steps.cluster._stalls.names import Kill, fingerprint
-from steps.cluster._stalls.waits import Pileup, find_pileups
 from steps.cluster.health.finding import OK
-from steps.cluster.login import find_login
-from steps.cluster.operator.accounts import is_internal
-from steps.cluster.topology import server_addresses
+from steps.cluster.health.stalls.cures import Cures, describe_loss
+from steps.cluster.health.stalls.findings import describe_pileup
+from steps.cluster.health.stalls.names import Kill, fingerprint
+from steps.cluster.health.stalls.waits import Pileup, find_pileups
+from steps.cluster.state.activity.load import IDLE_SECONDS
+from steps.cluster.state.activity.model import MemberActivity, Owner, Session, describe_sessions, printable
+from steps.cluster.state.activity.read import PodAddress, activity_session, read_activity
+from steps.cluster.state.login import find_login
+from steps.cluster.state.operator.accounts import is_internal
+from steps.cluster.state.topology import server_addresses
 from steps.core.advice import Advice, offer_only
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import poll
-from steps.core.report.text import counted, join_names
+from steps.core.text import counted, join_names
 from steps.orchestration.diagnosis.follow_up import remaining_advice
 from steps.orchestration.frame.change import Change, Decision, Plan
 from steps.runbooks.end_sessions.kill import close_if_unused, end_named, idle_connections

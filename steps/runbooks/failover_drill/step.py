@@ -9,11 +9,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
-from steps.cluster import client
-from steps.cluster import options as shared
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.policy import approved_plan
-from steps.cluster.policy.declared import with_declared
+from steps.cluster.model import client
+from steps.cluster.model import options as shared
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.operations.switching.rules import SwitchRules
 from steps.core.declare import option_field, parameter, step
 from steps.core.log import log
 from steps.core.termination import stop_on_sigterm

@@ -6,20 +6,20 @@ from contextlib import suppress
 
 from steps.backups.binlogs.archive.spans import belongs_to
 from steps.backups.catalog.listing import finished_backups
-from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.layout import backup_prefix
-from steps.backups.dump_format.source_settings import _MANAGED, read_settings, read_variables
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
+from steps.backups.dump_format.source_settings import MANAGED, read_settings, read_variables
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.option_file import same_value, settings_of
-from steps.cluster import version_path
-from steps.cluster._standby.fence import Primary
-from steps.cluster.application_login import ApplicationLogin, read_logins
-from steps.cluster.health.config_drift import _PER_MEMBER
+from steps.cluster.health.config_drift import PER_MEMBER
+from steps.cluster.model import version_path
+from steps.cluster.operations.standby_fence import Primary
+from steps.cluster.state.application_login import ApplicationLogin, read_logins
 from steps.core.documents import lookup
 from steps.core.errors import StepError
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import now
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.orchestration.standby.exemptions import Exemptions
 from steps.orchestration.standby.records import FOLDER as SWITCHES
 from steps.orchestration.standby.source import Source
@@ -101,7 +101,7 @@ def _differences(primary: Primary, manifest: Manifest) -> Iterator[Risk]:
         yield "it lacks the source's keyring", "create a standby with like=backup"
     chosen = {**settings_of(spec.get("mycnf", "")), **theirs.persisted}
     wanted = {
-        name: value for name, value in chosen.items() if not (_MANAGED.fullmatch(name) or _PER_MEMBER.fullmatch(name))
+        name: value for name, value in chosen.items() if not (MANAGED.fullmatch(name) or PER_MEMBER.fullmatch(name))
     }
     wanted |= theirs.variables
     current = read_variables(primary.connection, wanted)

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 
-from steps.backups.loading.stranded_servers import release_servers
+from steps.backups.restoring.stranded_servers import release_servers
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
@@ -14,15 +14,16 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.time_limits import short_time_limits
-from steps.cluster import client
-from steps.cluster._standby.fence import Primary, admitting_operator, control_primary
-from steps.cluster._standby.role import FOLLOW, PROMOTE, Phase, change_role, role_of
-from steps.cluster._standby.status import FollowerStatus, replacement_advice, save_status, status_of
-from steps.cluster.client import Kube
+from steps.cluster.health.standby import replacement_advice
 from steps.cluster.locks import cluster_lock
-from steps.cluster.resource import Cluster
-from steps.cluster.restores.recovery import remove_channel
-from steps.cluster.topology import Topology
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.standby_role import FOLLOW, PROMOTE, Phase, change_role, role_of
+from steps.cluster.operations.standby_fence import Primary, admitting_operator, control_primary
+from steps.cluster.state.follower import FollowerStatus, save_status, status_of
+from steps.cluster.state.restores.recovery import remove_channel
+from steps.cluster.state.topology import Topology
 from steps.core import advice
 from steps.core.declare import TargetOptions, parameter, step
 from steps.core.errors import StepError, Temporary

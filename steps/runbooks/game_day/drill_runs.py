@@ -12,7 +12,7 @@ from steps.clients.kube.failures import failures_of
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, is_over, nodes_of, phase_of
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core.errors import Refused
 from steps.core.log import log
 from steps.drills.stop_drills import LABEL, OWNER_UID

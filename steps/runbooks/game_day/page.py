@@ -13,8 +13,8 @@ from typing import Any
 from steps.core.report import page
 from steps.core.report.page import Tile
 from steps.core.report.svg import Drawing, Scale, number, ticks
-from steps.core.report.text import counted_or_no
 from steps.core.report.verdict import MARKS, Outcome, seconds
+from steps.core.text import counted_or_no
 from steps.drills.report.page import NARROW, WIDE
 from steps.runbooks.game_day.history import BASELINE_RUNS, MAX_RECORDS, MIN_RUNS, Record
 from steps.runbooks.game_day.result import NOT_RUN, Drill, Result, Trend

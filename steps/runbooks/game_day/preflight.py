@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from steps.clients.kube.kubectl import kubectl
-from steps.cluster import client
-from steps.cluster.policy import approved_plan
-from steps.cluster.policy.declared import read_declarations
-from steps.cluster.policy.production import is_production
+from steps.cluster.model import client
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.declared import read_declarations
+from steps.cluster.model.policy.production import is_production
 from steps.core.declare import parameter, step
 from steps.core.errors import Refused
 from steps.core.log import log
-from steps.core.report.text import DRY_RUN, counted
+from steps.core.text import DRY_RUN, counted
 from steps.runbooks.game_day.options import PreflightOptions
 
 
@@ -26,7 +26,9 @@ class GameDayPreflightOutputs:
 @step("game-day-preflight", "preflight")
 def game_day_preflight(options: PreflightOptions) -> GameDayPreflightOutputs:
     """Check the list of drills and the cluster, and show the plan. A dry run ends after this step."""
-    from steps.drills.guards import ALLOWED_LABEL, is_switched_off, kill_switch_message, read_kill_switch
+    from steps.cluster.model.labels import DRILLS_LABEL
+    from steps.cluster.model.policy.settings import is_switched_off
+    from steps.drills.facts import kill_switch_message, read_kill_switch
     from steps.runbooks.game_day import plan
     from steps.runbooks.game_day.steady_state import check_steady_state
 
@@ -42,10 +44,10 @@ def game_day_preflight(options: PreflightOptions) -> GameDayPreflightOutputs:
     reasons = [f"namespace {namespace} has no WorkflowTemplate {name}: apply the Tiphys manifests" for name in missing]
     if refusal := declarations.drill_refusal(cluster):
         reasons.append(refusal)
-    elif labels.get(ALLOWED_LABEL) != "allowed":
+    elif labels.get(DRILLS_LABEL) != "allowed":
         reasons.append(
-            f"cluster {cluster} does not allow drills (label {ALLOWED_LABEL} is {labels.get(ALLOWED_LABEL)!r}): run "
-            + kubectl(f"label innodbcluster {cluster} {ALLOWED_LABEL}=allowed")
+            f"cluster {cluster} does not allow drills (label {DRILLS_LABEL} is {labels.get(DRILLS_LABEL)!r}): run "
+            + kubectl(f"label innodbcluster {cluster} {DRILLS_LABEL}=allowed")
         )
     if is_switched_off(kill_switch := read_kill_switch(kube)):
         reasons.append(f"{kill_switch_message(kill_switch)}: set it to 'on'")

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
+from steps.cluster.model import client
 from steps.core import advice
 from steps.core.declare import artifact, parameter, step
 from steps.core.errors import BadParameters

@@ -7,8 +7,8 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from steps.clients.kube.workflows import FAILED
-from steps.core.report.text import counted_or_no
 from steps.core.report.verdict import Outcome, seconds
+from steps.core.text import counted_or_no
 from steps.runbooks.game_day import score as scores
 from steps.runbooks.game_day.history import (
     COMPARABLE_VERDICTS,

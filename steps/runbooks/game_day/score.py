@@ -10,8 +10,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from steps.core.report.text import counted_or_no
 from steps.core.report.verdict import Outcome, seconds
+from steps.core.text import counted_or_no
 from steps.runbooks.game_day.history import MIN_RUNS, Comparison
 from steps.runbooks.game_day.state import SteadyCheck
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL
-from steps.cluster.health.read_facts import read_facts
 from steps.cluster.locks import cluster_lock
+from steps.cluster.model.client import Kube
+from steps.cluster.state.facts.read_facts import read_facts
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import poll

@@ -21,8 +21,8 @@ from steps.clients.kube.errors import Conflict, Unreachable
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import (
     FAILED,
-    _is_offloaded,
     artifact_key,
+    is_offloaded,
     is_over,
     lock_wait_message,
     phase_of,
@@ -31,9 +31,10 @@ from steps.clients.kube.workflows import (
     suspended_nodes,
 )
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.policy import approved_plan
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.settings import is_switched_off
 from steps.core import polling
 from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError, Temporary
@@ -41,7 +42,7 @@ from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
 from steps.core.termination import stop_on_sigterm
 from steps.drills import stop_drills
-from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
+from steps.drills.facts import kill_switch_message, read_kill_switch
 from steps.drills.stop_drills import stopping
 from steps.runbooks.game_day import drill_runs, plan, state
 from steps.runbooks.game_day.drill_runs import failure_message, report_of, set_owner
@@ -291,7 +292,7 @@ class GameDay:
 
 
 def _report_key(drill: Object, extension: str) -> str:
-    if _is_offloaded(drill):
+    if is_offloaded(drill):
         return f"runs/{name_of(drill)}/{drill['metadata']['uid']}/report.{extension}"
     return artifact_key(drill, f"report-{extension}")
 
@@ -302,7 +303,7 @@ def _activity(workflow: Object) -> str:
         return "waiting for approval: tiphys resume {name} -p approve=YES|NO -n {namespace}".format(
             **workflow["metadata"]
         )
-    if _is_offloaded(workflow):
+    if is_offloaded(workflow):
         return "its steps are only in Argo's database; if it waits for approval, answer in the Argo UI"
     if steps := running_steps(workflow):
         return ", ".join(steps)

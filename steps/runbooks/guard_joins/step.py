@@ -9,13 +9,13 @@ from dataclasses import dataclass
 
 import click
 
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.join_guard import guarding_joins
-from steps.cluster.join_guard_event import reconcile_guard_events
 from steps.cluster.locks.record import read_annotation
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.policy.declared import may_be_on
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.model.policy.declared import may_be_on
+from steps.cluster.operations.join_guard import guarding_joins
+from steps.cluster.operations.join_guard_event import reconcile_guard_events
 from steps.core.declare import option, parameter, step, target_options
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log

@@ -15,22 +15,22 @@ from pathlib import Path
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading import state as restore_state
-from steps.backups.loading.load import LOCK_SECONDS
 from steps.backups.loading.missing import read_missing
 from steps.backups.loading.rows import Target
-from steps.backups.loading.stored_request import parameters_of, save_parameters
+from steps.backups.restoring.load import LOCK_SECONDS
+from steps.backups.restoring.stored_request import parameters_of, save_parameters
 from steps.backups.swap.catalog import read_catalog
 from steps.backups.swap.displaced_tables import plan_moves, read_displaced, save_moves
 from steps.backups.swap.old_rows import describe_old_rows
 from steps.backups.swap.rename import Guard
 from steps.backups.swap.replace import discard, replace_tables
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
-from steps.cluster.function_calls import missing_call_warnings
-from steps.cluster.restores.scope import Scope, read_existing_objects
-from steps.cluster.restores.state import ENDED_PHASES, LOCK, ROLLED_BACK, STAGING_PHASES, Restore, read_restores
+from steps.cluster.state.function_calls import missing_call_warnings
+from steps.cluster.state.restores.scope import Scope, read_existing_objects
+from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, ROLLED_BACK, STAGING_PHASES, Restore, read_restores
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
-from steps.core.report.text import counted, join_names
+from steps.core.text import counted, join_names
 from steps.runbooks.import_sql.reading.actions import actions
 from steps.runbooks.import_sql.reading.decoding import decoded
 from steps.runbooks.import_sql.reading.model import RawStatement, Survey, key_of

@@ -19,7 +19,7 @@ from steps.backups.swap.catalog import read_catalog
 from steps.backups.swap.constraints import planned_constraints
 from steps.backups.swap.staging import Name, TemporaryNames, qualified
 from steps.clients.mysql.connection import Connection, query, quoted
-from steps.cluster.restores.state import SCHEMA, Restore
+from steps.cluster.state.restores.state import SCHEMA, Restore
 
 _TABLE = f"{SCHEMA}.import_definitions"
 _HEADER = ddl_writer.Header("", "")

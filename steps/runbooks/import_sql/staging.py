@@ -13,8 +13,8 @@ from steps.backups.swap.displaced_tables import with_schema_name
 from steps.backups.swap.staging import TemporaryNames
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.tokens import Name
-from steps.cluster.restores.scope import read_existing_objects
-from steps.cluster.restores.state import Restore
+from steps.cluster.state.restores.scope import read_existing_objects
+from steps.cluster.state.restores.state import Restore
 from steps.runbooks.import_sql.indexes import RemovedIndexes
 from steps.runbooks.import_sql.reading.model import Action, Create, Drop, Rows, Survey
 from steps.runbooks.import_sql.rows import RowLoader

@@ -13,27 +13,27 @@ from functools import cached_property
 import click
 
 from steps.backups.encryption import Keyring
-from steps.backups.loading.primary import find_primary, wait_for_load
 from steps.backups.loading.rows import Target
 from steps.backups.loading.state import is_swapped
 from steps.backups.loading.write_set_history import short_history
+from steps.backups.restoring.primary import find_primary, wait_for_load
 from steps.clients.mysql.connection import Connection
 from steps.clients.mysql.name_pattern import NameList
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import options as shared
-from steps.cluster.options import resubmit
-from steps.cluster.policy import approved_plan
-from steps.cluster.policy.declared import read_declarations
-from steps.cluster.restores.scope import read_existing_objects
-from steps.cluster.restores.state import ENDED_PHASES, read_restores
-from steps.cluster.topology import Topology, read_topology
+from steps.cluster.model import options as shared
+from steps.cluster.model.options import resubmit
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.declared import read_declarations
+from steps.cluster.state.restores.scope import read_existing_objects
+from steps.cluster.state.restores.state import ENDED_PHASES, read_restores
+from steps.cluster.state.topology import Topology, read_topology
 from steps.core.advice import check_cluster, offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Incomplete, StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import Text
-from steps.core.report.text import counted, join_names
 from steps.core.termination import fail_on_sigterm
+from steps.core.text import counted, join_names
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.import_sql.load import Request, Result, check_existing, import_file
 from steps.runbooks.import_sql.runbook import RUNBOOK

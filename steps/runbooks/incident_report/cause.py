@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from steps.clients.kube.pods import is_terminating, name_of, why_not_ready
-from steps.cluster.operator.names import MEMBERSHIP_ANNOTATION
-from steps.cluster.waiting import is_being_created, is_rejected
+from steps.cluster.model.operator.names import MEMBERSHIP_ANNOTATION
+from steps.cluster.state.waiting import is_being_created, is_rejected
 from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 from steps.runbooks.incident_report import attribution, error_log, log_signs, pod_signs

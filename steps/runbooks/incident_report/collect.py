@@ -12,14 +12,14 @@ from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.reserved import is_too_many_connections
 from steps.clients.mysql.tls import SETTING
-from steps.cluster.client import CLUSTERS, Kube
-from steps.cluster.health._saturation import is_full
-from steps.cluster.login import find_login
-from steps.cluster.operator import log as operator_log
-from steps.cluster.operator import names
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.references import references
-from steps.cluster.topology import query_view, server_addresses
+from steps.cluster.health.servers import is_full
+from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.operator import log as operator_log
+from steps.cluster.model.operator import names
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.references import references
+from steps.cluster.state.login import find_login
+from steps.cluster.state.topology import query_view, server_addresses
 from steps.core.documents import lookup
 from steps.core.errors import Refused, StepError
 from steps.runbooks.incident_report import attribution

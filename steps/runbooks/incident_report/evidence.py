@@ -8,8 +8,8 @@ from datetime import datetime
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
-from steps.cluster.resource import Cluster
-from steps.cluster.topology import Topology, View, locate_members, majority_topology, server_addresses
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.topology import Topology, View, locate_members, majority_topology, server_addresses
 from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from steps.cluster.health.outage import DISK_FULL
+from steps.cluster.state.facts.outage import DISK_FULL
 from steps.runbooks.incident_report.error_log import Line
 from steps.runbooks.incident_report.signs import Kind, Sign, within
 

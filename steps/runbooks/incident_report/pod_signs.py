@@ -9,8 +9,8 @@ from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import conditions, name_of
-from steps.cluster.health.outage import DAMAGED, DISK_FULL
-from steps.cluster.operator.names import data_claim
+from steps.cluster.model.operator.names import data_claim
+from steps.cluster.state.facts.outage import DAMAGED, DISK_FULL
 from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 from steps.runbooks.incident_report import error_log, log_signs

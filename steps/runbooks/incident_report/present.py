@@ -6,13 +6,13 @@ from collections.abc import Sequence
 
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
 from steps.cluster.health import servers
 from steps.cluster.health.finding import CRITICAL, UNKNOWN, WARNING, Finding, health, unknown
-from steps.cluster.health.read_facts import read_facts_of_snapshot
-from steps.cluster.health.read_servers import read_servers
-from steps.cluster.topology import majority_topology, read_views, server_addresses
-from steps.cluster.waiting import read_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.state.facts.read_facts import read_facts_of_snapshot
+from steps.cluster.state.facts.read_servers import read_servers
+from steps.cluster.state.topology import majority_topology, read_views, server_addresses
+from steps.cluster.state.waiting import read_cluster
 from steps.core.log import log
 from steps.core.polling import poll
 from steps.orchestration.diagnosis.diagnose import Diagnosis, diagnose_cluster

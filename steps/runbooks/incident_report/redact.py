@@ -10,8 +10,8 @@ from typing import Any
 from urllib.parse import quote
 
 from steps.clients.kube.api import Object
-from steps.cluster.operator.diagnostics import STATE_ANNOTATIONS, public_status
-from steps.cluster.spec.secrets import without_secrets
+from steps.cluster.model.operator.diagnostics import STATE_ANNOTATIONS, public_status
+from steps.cluster.model.spec.secrets import without_secrets
 from steps.core.documents import walk
 
 REMOVED = "[removed]"

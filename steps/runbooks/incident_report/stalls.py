@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.cluster._stalls import findings, routers
 from steps.cluster.health.finding import CRITICAL, Finding
-from steps.core.report.text import sentence
+from steps.cluster.health.stalls import findings, routers
+from steps.core.text import sentence
 from steps.runbooks.incident_report.cause import Cause
 from steps.runbooks.incident_report.signs import Kind
 

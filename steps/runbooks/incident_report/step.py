@@ -11,12 +11,12 @@ from pathlib import Path
 
 import click
 
-from steps.cluster import client
-from steps.cluster._stalls.screen import screen
 from steps.cluster.health.finding import OK, unknown
-from steps.cluster.policy.auto_repair import RepairPolicy
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.waiting import FAILOVER_SECONDS
+from steps.cluster.health.stalls.screen import screen
+from steps.cluster.model import client
+from steps.cluster.model.policy.auto_repair import RepairPolicy
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.state.waiting import FAILOVER_SECONDS
 from steps.core import advice
 from steps.core.declare import TargetOptions, artifact, option_field, parameter, step
 from steps.core.documents import lookup

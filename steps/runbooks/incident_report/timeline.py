@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from steps.clients.kube.pods import conditions, name_of
-from steps.cluster.operator import log as operator_log
-from steps.cluster.operator.diagnostics import log_message
+from steps.cluster.model.operator import log as operator_log
+from steps.cluster.model.operator.diagnostics import log_message
 from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 from steps.runbooks.incident_report import error_log

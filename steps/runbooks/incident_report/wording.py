@@ -10,7 +10,7 @@ from datetime import datetime
 
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tls import SETTING
-from steps.cluster.health.outage import explain_outage, repair_command
+from steps.cluster.state.facts.outage import explain_outage, repair_command
 from steps.core.advice import Advice
 from steps.runbooks.incident_report.cause import Cause
 from steps.runbooks.incident_report.evidence import Evidence

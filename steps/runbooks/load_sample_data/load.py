@@ -15,10 +15,10 @@ from threading import Lock
 
 from steps.backups.dump_format.server_schema import read_libraries
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, quoted, session
-from steps.cluster.restores.scope import displaced_schema_name
+from steps.cluster.state.restores.scope import displaced_schema_name
 from steps.core.errors import Refused
 from steps.core.log import Progress, log
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.core.threads import share_work
 from steps.runbooks.load_sample_data.data import DDL, GENERATION, TABLES, Block, make_rows, plan_blocks
 

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 import click
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.cluster.cluster_set import require_writable
-from steps.cluster.operator import names
-from steps.cluster.replication_wait import wait_until_applied
-from steps.cluster.topology import Topology, read_topology
+from steps.cluster.model.operator import names
+from steps.cluster.state.cluster_set import require_writable
+from steps.cluster.state.replication_wait import wait_until_applied
+from steps.cluster.state.topology import Topology, read_topology
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log, progress

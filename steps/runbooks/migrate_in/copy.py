@@ -7,25 +7,25 @@ from contextlib import closing, contextmanager
 from functools import partial
 
 from steps.backups.dump_format.ddl_writer import LabelsNotShown
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.missing import read_missing
-from steps.backups.loading.primary import find_primary, on_primary
 from steps.backups.loading.read_only import set_read_only
 from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
 from steps.backups.loading.state import enter_phase, local_infile
 from steps.backups.loading.unlogged import never_alone
 from steps.backups.loading.write_set_history import reset_history
+from steps.backups.restoring.load import restore_from
+from steps.backups.restoring.primary import find_primary, on_primary
 from steps.backups.scratch.dump import RunDump
 from steps.backups.scratch.likeness import copy_time_zones
 from steps.clients.mysql.connection import query, quoted
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import Kube
-from steps.cluster.migration.record import Move, update
-from steps.cluster.migration.status import CHANNEL
-from steps.cluster.restores.recovery import remove_channel
-from steps.cluster.restores.state import ENDED_PHASES, ROLLED_BACK, read_restores
+from steps.cluster.model.client import Kube
+from steps.cluster.model.move_record import Move, update
+from steps.cluster.state.move_channel import CHANNEL
+from steps.cluster.state.restores.recovery import remove_channel
+from steps.cluster.state.restores.state import ENDED_PHASES, ROLLED_BACK, read_restores
 from steps.core.advice import manual
 from steps.core.errors import StepError
 from steps.migration.source import Schemas, SourceServer, repeat_after_ddl

@@ -9,12 +9,13 @@ from fnmatch import fnmatchcase
 from steps.backups.dump_format.server_schema import read_schemas
 from steps.backups.dump_format.source_settings import FULL_TEXT, INITIAL
 from steps.backups.dumping.snapshot import binlog_status_sql
-from steps.backups.loading.load import release_of
+from steps.backups.restoring.load import release_of
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
 from steps.clients.mysql.name_pattern import suggestion
-from steps.cluster.health.storage import Volume, resize_advice
+from steps.cluster.health.storage import resize_advice
+from steps.cluster.state.facts.values import Volume
 from steps.core.advice import Advice
-from steps.core.report.text import format_bytes, join_names
+from steps.core.text import format_bytes, join_names
 from steps.migration.channel import ANONYMOUS_MODES
 from steps.migration.obstacle import Obstacle
 from steps.migration.provider import is_azure, setting_obstacle

@@ -17,9 +17,9 @@ from steps.backups.loading.missing import MissingObject
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.tokens import tokenize
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core.errors import StepError
-from steps.core.report.text import counted, join_names
+from steps.core.text import counted, join_names
 from steps.migration.accounts import Accounts, rejected_accounts
 from steps.migration.definitions import differences_of
 from steps.migration.obstacle import Obstacle

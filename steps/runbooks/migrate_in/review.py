@@ -6,17 +6,17 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from steps.clients.mysql.connection import Connection
-from steps.cluster.config.native_password import NATIVE_PASSWORD, native_password_setting
-from steps.cluster.migration.record import Move
-from steps.cluster.restarts.restart_plan import too_few_servers
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.model.config.native_password import NATIVE_PASSWORD, native_password_setting
+from steps.cluster.model.move_record import Move
+from steps.cluster.operations.restarts.restart_plan import too_few_servers
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import Advice, Risk
-from steps.core.report.text import join_names
 from steps.core.submission import submit
+from steps.core.text import join_names
 from steps.migration.accounts import Accounts
 from steps.migration.behavior import Behavior
 from steps.migration.blocker import split_blockers
-from steps.migration.logins import _login_blockers
+from steps.migration.logins import login_blockers
 from steps.migration.obstacle import Obstacle
 from steps.migration.other_writers import exempt_obstacles, find_other_writers
 from steps.migration.source import Schemas
@@ -70,7 +70,7 @@ class Review:
         """Refuse what would spoil a new copy, and warn about what can be cured until the cut-over."""
         behavior = Behavior(self.source, self.target, Schemas.of(self.move), self.cluster)
         urgent = [*behavior._functions(), *behavior._system_time_zone()]
-        later = [*_login_blockers(self.source, self.accounts, self.move, self.cluster)]
+        later = [*login_blockers(self.source, self.accounts, self.move, self.cluster)]
         later += behavior._settings(is_copied=not self.is_new)
         if self.is_new:
             unaccepted, warnings = split_blockers(urgent, accepted)

@@ -11,31 +11,31 @@ from uuid import uuid4
 import click
 
 from steps.backups.loading.disabled_events import read_events
-from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import STRICT_MODE_FIX, has_strict_secondary
 from steps.backups.loading.strict_mode import strict_mode_advice, strict_mode_obstacle
+from steps.backups.restoring.primary import find_primary
 from steps.backups.scratch.likeness import missing_time_zones
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.name_pattern import NameList, split_patterns
-from steps.cluster import options as shared
-from steps.cluster.health.read_servers import read_servers
-from steps.cluster.health.read_volumes import read_volumes
 from steps.cluster.locks.hold import lock_refusals
-from steps.cluster.migration.record import Move, Phase, active_move, last_move, store, update
-from steps.cluster.migration.status import CHANNEL, read_status
-from steps.cluster.replication_wait import wait_until_applied
-from steps.cluster.restores.recovery import remove_channel
-from steps.cluster.topology import read_topology, server_addresses
+from steps.cluster.model import options as shared
+from steps.cluster.model.move_record import Move, Phase, active_move, last_move, store, update
+from steps.cluster.state.facts.read_servers import read_servers
+from steps.cluster.state.facts.read_volumes import read_volumes
+from steps.cluster.state.move_channel import CHANNEL, read_status
+from steps.cluster.state.replication_wait import wait_until_applied
+from steps.cluster.state.restores.recovery import remove_channel
+from steps.cluster.state.topology import read_topology, server_addresses
 from steps.core.advice import Advice, Risk, offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError
 from steps.core.parameters import OBJECT_NAME
-from steps.core.report.text import counted, format_bytes, join_names, wrapped
 from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
+from steps.core.text import counted, format_bytes, join_names, wrapped
 from steps.migration.accounts import Accounts, choose_accounts, copy_accounts
 from steps.migration.channel import exclusive, open_channel
 from steps.migration.ending import clear_members, open_cluster

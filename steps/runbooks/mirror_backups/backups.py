@@ -4,8 +4,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from steps.backups.catalog.listing import Backup
-from steps.backups.catalog.manifest import MANIFEST, Manifest
-from steps.backups.dump_format.layout import InvalidDump, backup_prefix
+from steps.backups.documents import InvalidDump
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.pruning.candidates import cluster_of
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import ObjectNotFound

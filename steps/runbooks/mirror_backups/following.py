@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, wait
 
-from steps.backups.catalog.manifest import MANIFEST
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.mirror.status import MirrorStatus
 from steps.clients.s3.folders import FOLDER
 from steps.core.errors import Temporary

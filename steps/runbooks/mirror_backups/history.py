@@ -20,7 +20,7 @@ from steps.backups.binlogs.archive.layout import HISTORY, Archive, Extent, is_pi
 from steps.backups.binlogs.archive.prefetch import fetch_pieces
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.catalog.listing import Backup
-from steps.backups.dump_format.layout import dumps
+from steps.backups.documents import dumps
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.parallel import map_ahead
 from steps.core.log import log

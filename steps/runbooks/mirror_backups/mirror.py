@@ -22,7 +22,7 @@ from steps.backups.status.stored_pieces import LostPieces
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import StorageFull
 from steps.core.errors import Refused
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.orchestration.standby.records import record_keys
 from steps.runbooks.mirror_backups.audit import MAX_CHANGES, Audit
 from steps.runbooks.mirror_backups.backups import copy_backup, in_copy_order

@@ -9,9 +9,9 @@ from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.archive.layout import Archive, archives_of
 from steps.backups.catalog.leases import REMOVING, active_leases
 from steps.backups.catalog.listing import FAIL, VERIFICATIONS, Backup, read_catalog
-from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.catalog.retention import RetentionRules, decide
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.mirror.record import MirrorRecord
 from steps.backups.pruning.binlogs import GRACE, PrunedHistory, prune_binlogs
 from steps.backups.pruning.candidates import candidates_of, cluster_of

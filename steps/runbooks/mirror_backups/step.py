@@ -18,15 +18,15 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.other_buckets import open_other
 from steps.clients.s3.refusals import optional_write
 from steps.cluster.health.finding import advice_of
-from steps.cluster.options import dry_run as dry_run_option
-from steps.cluster.policy._mirror import MIRROR
+from steps.cluster.model.options import dry_run as dry_run_option
+from steps.cluster.model.policy.mirror import MIRROR
 from steps.core.advice import manual, offer
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, FoundCritical, StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import CLUSTER_NAME, NAMESPACE_NAME, OBJECT_NAME, Text
-from steps.core.report.text import counted, join_names, sentence
 from steps.core.termination import stop_on_sigterm
+from steps.core.text import counted, join_names, sentence
 from steps.core.threads import map_in_threads
 from steps.runbooks.mirror_backups.buckets import Sides
 from steps.runbooks.mirror_backups.following import Follower

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from steps.cluster import client
+from steps.cluster.model import client
 from steps.core.declare import option, parameter, step
 from steps.core.errors import BadParameters, StepError
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME

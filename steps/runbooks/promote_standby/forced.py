@@ -7,23 +7,24 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from steps.backups.binlogs.archive.documents import iso
-from steps.backups.binlogs.replay.plan import _split_at_target
+from steps.backups.binlogs.recovery_plan import split_at_target
 from steps.backups.recovery.target import parse_target
 from steps.clients.mysql.binlog.recent_commits import latest, read_recent_commits
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.prepared_xa import announce_prepared
-from steps.cluster._standby.fence import Primary, open_primary
-from steps.cluster._standby.role import Role, role_of
-from steps.cluster._standby.status import Successor, replacement_name, status_of
-from steps.cluster.events.status import ENABLED, _read_events
-from steps.cluster.operator.accounts import sql_command
-from steps.cluster.options import resubmit
-from steps.cluster.repair.errant import with_uuids
+from steps.cluster.health.standby import replacement_name
+from steps.cluster.model.options import resubmit
+from steps.cluster.model.standby_role import Role, role_of
+from steps.cluster.operations.repair.errant import with_uuids
+from steps.cluster.operations.standby_fence import Primary, open_primary
+from steps.cluster.state.events import ENABLED, read_events
+from steps.cluster.state.follower import Successor, status_of
+from steps.cluster.state.operator.accounts import sql_command
 from steps.core.advice import Advice, Risk, manual, offer
 from steps.core.errors import Refused, StepError, Temporary
-from steps.core.report.text import format_duration, join_names, sentence, wrapped
 from steps.core.submission import submit
+from steps.core.text import format_duration, join_names, sentence, wrapped
 from steps.core.timestamps import format_time
 from steps.orchestration.frame.change import Plan
 from steps.orchestration.standby.preflight import with_claim
@@ -152,7 +153,7 @@ class ForcedPromotion(Promotion):
                 f"the source's archive does not have {target.gtid}: copy the GTID from `tiphys binlogs list`"
             )
         number = min(extent.find(target.is_reached_by), extent.last.number)
-        reached, following = _split_at_target(extent, source.piece(number), target, source.keyring)
+        reached, following = split_at_target(extent, source.piece(number), target, source.keyring)
         if (position & extent.last.known) - reached:
             raise _BadTarget("the standby has already passed the target", advice=[self._restoring()])
         if not (furthest.gtids | position).contains(reached):
@@ -216,7 +217,7 @@ class ForcedPromotion(Promotion):
                 offer(
                     manual(f"Ask the transaction manager, then run: {choices}.", "Prepared XA transactions hold locks.")
                 )
-            if events := [each for each in _read_events(primary.connection) if each.status != ENABLED]:
+            if events := [each for each in read_events(primary.connection) if each.status != ENABLED]:
                 commands = [
                     sql_command(self.kube.namespace, primary.member.pod, each.statement("ENABLE"))
                     for each in events[:_MOST_COMMANDS]

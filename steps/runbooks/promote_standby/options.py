@@ -5,8 +5,8 @@ from dataclasses import dataclass
 import click
 
 from steps.backups.recovery.target import GTIDS, MOMENT
-from steps.cluster import options as shared
-from steps.cluster._standby.role import SKIPPED
+from steps.cluster.model import options as shared
+from steps.cluster.model.standby_role import SKIPPED
 from steps.core.declare import option_field, parameter
 
 DATA_LOSS = "data-loss"

@@ -9,16 +9,17 @@ from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster._standby.fence import Primary
-from steps.cluster._standby.role import SKIPPED, Role
-from steps.cluster._standby.status import replacement_advice, status_of
-from steps.cluster.options import resubmit
+from steps.cluster.health.standby import replacement_advice
+from steps.cluster.model.options import resubmit
+from steps.cluster.model.standby_role import SKIPPED, Role
+from steps.cluster.operations.standby_fence import Primary
+from steps.cluster.state.follower import status_of
 from steps.core.advice import Advice, Risk, offer
 from steps.core.errors import StepError, Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import now, poll_until
-from steps.core.report.text import sentence
 from steps.core.submission import submit
+from steps.core.text import sentence
 from steps.orchestration.frame.change import Plan
 from steps.orchestration.standby.changes import changed_data
 from steps.orchestration.standby.records import Kind, Record, original, read_records

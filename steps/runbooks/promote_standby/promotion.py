@@ -8,26 +8,27 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import cached_property, partial
 
-from steps.backups.loading.stranded_servers import release_servers, wait_for_servers
+from steps.backups.restoring.stranded_servers import release_servers, wait_for_servers
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
-from steps.cluster._backup_lock import backup_lock_holders
-from steps.cluster._standby.fence import Primary, admitting_operator, control_primary, open_primary
-from steps.cluster._standby.role import Phase, Role, change_role, role_of
-from steps.cluster._standby.status import Successor, new_standby_advice, status_of
-from steps.cluster.client import CLUSTERS
+from steps.cluster.health.standby import new_standby_advice
 from steps.cluster.locks.record import REAP_NOW
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
+from steps.cluster.model.client import CLUSTERS
+from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.standby_role import Phase, Role, change_role, role_of
+from steps.cluster.operations.standby_fence import Primary, admitting_operator, control_primary, open_primary
+from steps.cluster.state.activity.backup_lock import backup_lock_holders
+from steps.cluster.state.follower import Successor, status_of
 from steps.core.advice import manual, offer
 from steps.core.errors import StepError, Temporary, TimedOut
 from steps.core.log import log, progress
 from steps.core.polling import now, poll
-from steps.core.report.text import counted, sentence
 from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
+from steps.core.text import counted, sentence
 from steps.orchestration.frame.change import Change, Plan
 from steps.orchestration.schedules.start import BACKUP, create_run, new_workflow
 from steps.orchestration.standby.local_writes import LocalWrites

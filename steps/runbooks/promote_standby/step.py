@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from steps.clients.s3.time_limits import short_time_limits
-from steps.cluster._standby.role import SKIPPED
+from steps.cluster.model.standby_role import SKIPPED
 from steps.core.declare import option_field, step
 from steps.core.errors import BadParameters
 from steps.orchestration.standby.preflight import PreflightOutputs, dry_by_default

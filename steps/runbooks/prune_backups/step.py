@@ -34,14 +34,14 @@ from steps.backups.pruning.removal import PrunePlan, apply, finish_removals
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import list_objects, list_uploads
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 from steps.core.advice import offer_only
 from steps.core.declare import TargetOptions, artifact, option_field, parameter, step
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import Text
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 
 ANNOTATION = "tiphys.dev/prune-backups"
 """InnoDBCluster annotation that holds the cluster's retention rules, such as ``keep-daily=14 keep-monthly=12``."""
@@ -111,8 +111,8 @@ def prune_backups(options: PruneBackupsOptions) -> PruneBackupsOutputs:
     verification, and any that is being read. Omitted rules come from the cluster's annotation tiphys.dev/prune-backups,
     or from its last value if it has disappeared. Data of other installations is kept unless it is adopted.
     """
-    from steps.cluster import client
-    from steps.cluster.policy.declared import with_declared
+    from steps.cluster.model import client
+    from steps.cluster.model.policy.declared import with_declared
 
     namespace, cluster, dry_run = options.namespace, options.cluster, options.dry_run
     owners = _parse_owners(options.adopt)

@@ -9,7 +9,7 @@ from steps.backups.purging.plan import LogFile
 from steps.backups.purging.survey import Server
 from steps.backups.purging.volume import Listing, LogVolume
 from steps.clients.mysql.connection import Connection, kill_session, query
-from steps.cluster._backup_lock import backup_lock_holders
+from steps.cluster.state.activity.backup_lock import backup_lock_holders
 from steps.core.documents import lookup
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log

@@ -11,12 +11,12 @@ import click
 from steps.backups.purging.plan import ACCEPTABLE, MemberPlan
 from steps.backups.purging.survey import Survey, survey
 from steps.clients.kube.quantities import amount
-from steps.cluster import options as shared
-from steps.cluster.client import Kube
 from steps.cluster.health.storage import resize_advice
-from steps.cluster.login import find_login
-from steps.cluster.operator.data_volumes import size_in_spec
-from steps.cluster.policy.declared import with_declared
+from steps.cluster.model import options as shared
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.data_volumes import size_in_spec
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.state.login import find_login
 from steps.core import polling
 from steps.core.advice import Advice, Risk
 from steps.core.declare import TargetOptions, option_field, parameter, step
@@ -24,8 +24,8 @@ from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.parameters.spelling import duration_seconds
-from steps.core.report.text import counted, format_bytes, wrapped
 from steps.core.submission import submit
+from steps.core.text import counted, format_bytes, wrapped
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.purge_binlogs.purge import MIN_FREE_BYTES, Purge
 from steps.runbooks.purge_binlogs.runbook import RUNBOOK

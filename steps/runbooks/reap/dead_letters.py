@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
 
-from steps.orchestration.manifest import arguments_of
+from steps.clients.kube.workflows import arguments_of
 
 LABEL = "tiphys.dev/undelivered"
 """Label that marks a ConfigMap as a dead letter. Its value is the origin of the event."""

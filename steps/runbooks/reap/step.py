@@ -20,19 +20,19 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.kube.workflows import OVER, phase_of
 from steps.clients.mysql.connection import Connection
-from steps.cluster import client
-from steps.cluster import ledger as ledger_table
-from steps.cluster.client import Kube
-from steps.cluster.group_mode import revert
-from steps.cluster.join_guard_event import update_guard_events
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.cluster_lock import ClusterLock, is_stale
-from steps.cluster.migration.record import last_move
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.policy.declared import may_be_on
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
-from steps.cluster.work_tables import remove_leftovers
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import BACKUPS_LABEL
+from steps.cluster.model.move_record import last_move
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.model.policy.declared import may_be_on
+from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.group_mode import revert
+from steps.cluster.operations.join_guard_event import update_guard_events
+from steps.cluster.state import ledger as ledger_table
+from steps.cluster.state.work_tables import remove_leftovers
 from steps.core import polling
 from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError

@@ -14,11 +14,11 @@ from dataclasses import dataclass, field
 from steps.backups.physical.seeding import recipient
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.cluster.client import Kube
-from steps.cluster.cluster_set import query_metadata, read_cluster_set
-from steps.cluster.operator.accounts import operator_login
-from steps.cluster.topology import Member, query_view, server_addresses
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.model.client import Kube
+from steps.cluster.state.cluster_set import query_metadata, read_cluster_set
+from steps.cluster.state.operator.accounts import operator_login
+from steps.cluster.state.topology import Member, query_view, server_addresses
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.polling import now

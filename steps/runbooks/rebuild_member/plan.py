@@ -6,15 +6,15 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.divergence import MemberComparison
-from steps.cluster.health.outage import Outage
-from steps.cluster.options import accepted_findings
-from steps.cluster.spec.innodbcluster import pod_name
-from steps.cluster.topology import Member, Topology
+from steps.cluster.model.options import accepted_findings
+from steps.cluster.model.spec.innodbcluster import pod_name
+from steps.cluster.state.divergence import MemberComparison
+from steps.cluster.state.facts.outage import Outage
+from steps.cluster.state.topology import Member, Topology
 from steps.core.advice import Advice, Risk
 from steps.core.errors import BadParameters
-from steps.core.report.text import DRY_RUN, counted_or_no
 from steps.core.submission import submit
+from steps.core.text import DRY_RUN, counted_or_no
 
 NAME = "rebuild-member"
 """Name of the step, which is also stored as `fault` in the cluster lock."""

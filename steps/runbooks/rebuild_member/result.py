@@ -10,16 +10,16 @@ from collections.abc import Iterable, Sequence
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.held_gtids import held_gtids
-from steps.cluster.client import Kube
-from steps.cluster.config import partial_revokes
-from steps.cluster.divergence import MemberComparison, compare_members
-from steps.cluster.operator.cloned_servers import ClonedServers
-from steps.cluster.operator.old_volumes import claim_of
-from steps.cluster.operator.registered import INSTANCES_SQL
-from steps.cluster.restarts.rejoin import why_not_rejoined
-from steps.cluster.restarts.restart_plan import Method, ServerInstance
-from steps.cluster.topology import Member, Topology
-from steps.cluster.waiting import ClusterSnapshot, wait_until
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.registered import INSTANCES_SQL
+from steps.cluster.operations import partial_revokes
+from steps.cluster.operations.creation.cloned_servers import ClonedServers
+from steps.cluster.operations.creation.old_volumes import claim_of
+from steps.cluster.operations.restarts.rejoin import why_not_rejoined
+from steps.cluster.operations.restarts.restart_plan import Method, ServerInstance
+from steps.cluster.state.divergence import MemberComparison, compare_members
+from steps.cluster.state.topology import Member, Topology
+from steps.cluster.state.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import StepError, Temporary, VerdictFail
 from steps.core.polling import now, poll
 from steps.runbooks.rebuild_member import volume

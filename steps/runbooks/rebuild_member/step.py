@@ -9,12 +9,12 @@ import click
 
 from steps.backups.status.divergence import backup_advice, rebuild_advice
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster import options as shared
-from steps.cluster.config._inherited import inherit_configuration
 from steps.cluster.locks.record import SUSPENDED
 from steps.cluster.locks.waiting_rollback import after_rebuild
-from steps.cluster.policy import approved_plan
-from steps.cluster.topology import Topology, read_topology
+from steps.cluster.model import options as shared
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.operations.inherited_config import inherit_configuration
+from steps.cluster.state.topology import Topology, read_topology
 from steps.core.advice import Advice
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary

@@ -8,16 +8,16 @@ from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import held_gtids
-from steps.cluster.client import Kube
-from steps.cluster.divergence import MemberComparison, as_member, compare_members
-from steps.cluster.health.read_facts import beyond_primary
-from steps.cluster.health.read_outage import read_outage
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.locks.record import ClusterLock, read_annotation
-from steps.cluster.operator.old_volumes import claim_of
-from steps.cluster.resource import Cluster
-from steps.cluster.topology import DifferentRows, Member, Topology, server_addresses
-from steps.cluster.waiting import ClusterSnapshot, read_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.creation.old_volumes import claim_of
+from steps.cluster.state.divergence import MemberComparison, as_member, compare_members
+from steps.cluster.state.facts.outage import read_outage
+from steps.cluster.state.facts.read_facts import beyond_primary
+from steps.cluster.state.topology import DifferentRows, Member, Topology, server_addresses
+from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from steps.core.errors import StepError
 from steps.runbooks.rebuild_member import volume
 from steps.runbooks.rebuild_member.plan import Facts, donors

@@ -12,9 +12,9 @@ from contextlib import suppress
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.pods import is_terminating, name_of
-from steps.cluster.client import Kube
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.operator.old_volumes import claim_of
+from steps.cluster.model.client import Kube
+from steps.cluster.operations.creation.old_volumes import claim_of
 from steps.core.log import log
 from steps.runbooks.rebuild_member.plan import NAME
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 
 from steps.backups.binlogs.impact.counters import highest_ids
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.encryption import Keyring
 from steps.backups.loading.missing import MissingObjects
@@ -19,7 +19,7 @@ from steps.backups.swap.constraints import raise_counter
 from steps.backups.swap.displaced_tables import read_displaced, save_moves
 from steps.backups.swap.staging import TemporaryNames
 from steps.clients.mysql.connection import query
-from steps.cluster.restores.state import Restore
+from steps.cluster.state.restores.state import Restore
 from steps.core.errors import Refused
 from steps.runbooks.recover_table.plan import folds_case
 from steps.runbooks.recover_table.request import Request

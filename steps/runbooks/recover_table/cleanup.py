@@ -10,18 +10,18 @@ from contextlib import closing
 from dataclasses import replace
 
 from steps.backups.dump_format.metadata import read_plan
-from steps.backups.loading.load import restore_from
-from steps.backups.loading.primary import wait_for_primary
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
+from steps.backups.restoring.primary import wait_for_primary
 from steps.backups.scratch import cluster as scratch_cluster
 from steps.backups.swap.replace import Hooks
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.options import RunOptions
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.options import RunOptions
 from steps.core.declare import step
 from steps.core.log import log
 from steps.runbooks.recover_table.interruptions import drop_unfinished, had_local_dump

@@ -1,13 +1,13 @@
 """Removes what an interrupted attempt has loaded, for the cleanup or for the next attempt."""
 
 from steps.backups.loading import state as restore_state
-from steps.backups.loading.load import LOCK_SECONDS
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import LOCK_SECONDS
 from steps.backups.swap.replace import discard
 from steps.clients.mysql.connection import query, quoted
-from steps.cluster.client import Kube
-from steps.cluster.restores.scope import read_existing_objects
-from steps.cluster.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, Restore, read_restores
+from steps.cluster.model.client import Kube
+from steps.cluster.state.restores.scope import read_existing_objects
+from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, Restore, read_restores
 from steps.core.errors import Temporary
 from steps.core.log import log
 

@@ -9,14 +9,14 @@ from collections.abc import Sequence
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.impact.later_changes import later_queries
 from steps.backups.binlogs.impact.script import Script
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.statements.statement import parse
 from steps.backups.encryption import Keyring
 from steps.backups.swap.catalog import read_catalog
 from steps.backups.swap.column_pairs import describe_columns
 from steps.clients.mysql.connection import Connection
 from steps.clients.mysql.tokens import Name
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.runbooks.recover_table.request import Request
 
 

@@ -9,7 +9,7 @@ from graphlib import CycleError, TopologicalSorter
 
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.impact.later_changes import later_column_names
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.statements.definition import Definition, create_definition
 from steps.backups.binlogs.statements.statement import parse
 from steps.backups.dump_format import ddl_reader
@@ -20,7 +20,7 @@ from steps.backups.swap.column_pairs import describe_columns, pair_columns
 from steps.backups.swap.staging import live_name, qualified
 from steps.clients.mysql.connection import Connection
 from steps.clients.mysql.tokens import Name
-from steps.core.report.text import counted, join_names
+from steps.core.text import counted, join_names
 from steps.runbooks.recover_table.plan import folds_case
 
 _EXACT_VALUES = "/*+ SET_VAR(sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO') */"

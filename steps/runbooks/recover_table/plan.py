@@ -12,7 +12,7 @@ from steps.backups.binlogs.impact.analysis import Copy, analyze, analyze_with_ne
 from steps.backups.binlogs.impact.checks import MAX_SHOWN, log_conflicts
 from steps.backups.binlogs.impact.partial import narrowed
 from steps.backups.binlogs.impact.script import Script
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.statements.definition import Definition
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.dump_format.server_schema import Selection
@@ -23,7 +23,7 @@ from steps.backups.swap.staging import ForeignKey
 from steps.clients.mysql.name_pattern import NamePattern, split_name, suggestion
 from steps.clients.mysql.tokens import Name
 from steps.core.errors import BadParameters, Refused
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.runbooks.recover_table.request import Request
 
 EMOJI_ADVICE = "Use restore with create=true and the same target, and copy the table from the new cluster"

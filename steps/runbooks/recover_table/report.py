@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.dump_format.metadata import RestorePlan, TablePlan
 from steps.backups.swap import children as swap_children
 from steps.backups.swap import old_rows
@@ -15,9 +15,9 @@ from steps.backups.swap.staging import live_name
 from steps.clients.mysql.connection import Connection, quoted
 from steps.clients.mysql.name_pattern import NamePattern
 from steps.clients.mysql.tokens import Name
-from steps.cluster.restores.scope import read_existing_objects
-from steps.cluster.restores.state import read_restores
-from steps.core.report.text import counted, join_names
+from steps.cluster.state.restores.scope import read_existing_objects
+from steps.cluster.state.restores.state import read_restores
+from steps.core.text import counted, join_names
 from steps.runbooks.recover_table.merge import describe_merge, live_column_names, parents_first
 from steps.runbooks.recover_table.request import Request
 

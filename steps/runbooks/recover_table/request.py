@@ -10,12 +10,12 @@ import json
 import zlib
 from dataclasses import astuple, dataclass, replace
 
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.swap.children import ChildKey
 from steps.backups.swap.staging import ForeignKey
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
-from steps.cluster.restores.scope import displaced_schema_name
+from steps.cluster.state.restores.scope import displaced_schema_name
 from steps.core.errors import BadParameters
 from steps.core.parameters import Text
 

@@ -16,16 +16,14 @@ import click
 
 from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.binlogs.impact.partial import narrowed
-from steps.backups.binlogs.replay.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget
+from steps.backups.binlogs.recovery_plan import NotArchivedYet, RecoveryPlan, RecoveryTarget
 from steps.backups.catalog.leases import hold_backup, read_lease
 from steps.backups.catalog.listing import finished_backups
-from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
-from steps.backups.loading.load import RestoreOutputs
-from steps.backups.loading.primary import find_primary, on_primary
 from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
 from steps.backups.loading.strict_mode import require_strict_tables
@@ -33,23 +31,25 @@ from steps.backups.loading.unlogged import never_alone
 from steps.backups.mirror.location import LocationOptions
 from steps.backups.physical.seeding.baseline import continuing, read_baseline
 from steps.backups.recovery.target import RecoveryOptions, find_plan, parse_target
+from steps.backups.restoring.load import RestoreOutputs
+from steps.backups.restoring.primary import find_primary, on_primary
 from steps.backups.scratch.load import provide_server, scratch_request
 from steps.backups.scratch.recovery import ScratchRecovery
 from steps.backups.swap.catalog import Attached, read_catalog
 from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
-from steps.cluster.client import CLUSTERS, Kube
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.hold import hold_lock, lock_refusals
-from steps.cluster.migration.record import require_no_move
-from steps.cluster.options import RunOptions
-from steps.cluster.options import dry_run as dry_run_option
-from steps.cluster.policy import approved_plan
-from steps.cluster.policy.declared import read_declarations, with_declared
-from steps.cluster.policy.production import is_production
-from steps.cluster.restores.scope import read_existing_objects
-from steps.cluster.restores.state import read_restores
+from steps.cluster.model import client
+from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.move_record import require_no_move
+from steps.cluster.model.options import RunOptions
+from steps.cluster.model.options import dry_run as dry_run_option
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.declared import read_declarations, with_declared
+from steps.cluster.model.policy.production import is_production
+from steps.cluster.state.restores.scope import read_existing_objects
+from steps.cluster.state.restores.state import read_restores
 from steps.core.advice import manual, offer
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary

@@ -7,16 +7,16 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.comparison.checksums import checksum_again, checksum_snapshot
 from steps.backups.comparison.inventory import read_inventory
 from steps.backups.dump_format.metadata import RestorePlan, read_plan
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import FolderSource, Source
-from steps.backups.loading.load import RestoreOutputs, restore_from
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import RestoreOutputs, restore_from
 from steps.backups.scratch.dump import RunDump
 from steps.backups.scratch.folder_bucket import FolderBucket
 from steps.backups.swap.replace import Hooks
@@ -25,11 +25,11 @@ from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.tokens import Name
 from steps.clients.s3.refusals import optional_write
 from steps.clients.s3.retry import ObjectUnreadable
-from steps.cluster.restores.state import Restore
+from steps.cluster.state.restores.state import Restore
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.rate_limit import RateLimiter
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.runbooks.recover_table.before_swap import prepare_child_keys, raise_counters
 from steps.runbooks.recover_table.request import NAME, Request
 

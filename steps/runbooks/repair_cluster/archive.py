@@ -7,8 +7,8 @@ from contextlib import closing
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import StepError
 from steps.core.threads import start_daemon
 

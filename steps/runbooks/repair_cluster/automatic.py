@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from steps.cluster.repair.plan import Kind, Plan, Request
-from steps.cluster.repair.state import Survey
-from steps.core.report.text import join_names
+from steps.cluster.operations.repair.plan import Kind, Plan, Request
+from steps.cluster.operations.repair.state import Survey
+from steps.core.text import join_names
 
 
 def restricted(survey: Survey, request: Request, plan: Plan) -> Plan:

@@ -6,10 +6,10 @@ from datetime import UTC, datetime
 
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import is_over, phase_of
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.locks.hold import HeldLock
 from steps.cluster.locks.record import SUSPENDED
+from steps.cluster.model.client import Kube
 from steps.runbooks.repair_cluster.runbook import RUNBOOK
 
 

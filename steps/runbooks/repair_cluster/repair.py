@@ -8,19 +8,19 @@ from dataclasses import replace
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.events.handover import enable_events
 from steps.cluster.locks.hold import HeldLock
-from steps.cluster.repair import actions
-from steps.cluster.repair.lockout import REFUSALS
-from steps.cluster.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan
-from steps.cluster.repair.state import Survey
-from steps.cluster.repair.survey import Surveyor
-from steps.cluster.write_check import prove_write
+from steps.cluster.operations.event_handover import enable_events
+from steps.cluster.operations.repair import actions
+from steps.cluster.operations.repair.lockout import REFUSALS
+from steps.cluster.operations.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan
+from steps.cluster.operations.repair.state import Survey
+from steps.cluster.operations.repair.survey import Surveyor
+from steps.cluster.operations.write_check import prove_write
 from steps.core import advice
 from steps.core.errors import Refused, StepError, Temporary, TimedOut, VerdictFail
 from steps.core.log import log
 from steps.core.polling import now, poll
-from steps.core.report.text import join_names, wrapped
+from steps.core.text import join_names, wrapped
 from steps.orchestration.diagnosis.group import rebuild_advice
 from steps.runbooks.repair_cluster.automatic import restricted
 from steps.runbooks.repair_cluster.wording import describe_outsiders, describe_result

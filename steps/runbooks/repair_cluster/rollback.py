@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.repair import actions
-from steps.cluster.repair.plan import Action, Kind
-from steps.cluster.repair.survey import Surveyor
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.operations.repair import actions
+from steps.cluster.operations.repair.plan import Action, Kind
+from steps.cluster.operations.repair.survey import Surveyor
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import poll

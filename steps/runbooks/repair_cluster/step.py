@@ -11,27 +11,26 @@ import click
 
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.events.handover import recorded_events
-from steps.cluster.events.status import read_group_events
 from steps.cluster.health.finding import Finding, advice_of
-from steps.cluster.login import Login, find_login
-from steps.cluster.options import RunOptions, accepted_findings, finding_names
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.repair import _fence
-from steps.cluster.repair.plan import Plan as Repairs
-from steps.cluster.repair.plan import Request, make_plan
-from steps.cluster.repair.state import Survey
-from steps.cluster.repair.survey import Surveyor
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import pod_name
-from steps.cluster.topology import read_topology
+from steps.cluster.model.options import RunOptions, accepted_findings, finding_names
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.innodbcluster import pod_name
+from steps.cluster.operations.repair import fence
+from steps.cluster.operations.repair.plan import Plan as Repairs
+from steps.cluster.operations.repair.plan import Request, make_plan
+from steps.cluster.operations.repair.state import Survey
+from steps.cluster.operations.repair.survey import Surveyor
+from steps.cluster.state.events import read_group_events, recorded_events
+from steps.cluster.state.login import Login, find_login
+from steps.cluster.state.topology import read_topology
 from steps.core.advice import Advice, offer_only
 from steps.core.declare import StepOption, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import poll
-from steps.core.report.text import DRY_RUN, join_names, wrapped
+from steps.core.text import DRY_RUN, join_names, wrapped
 from steps.orchestration.diagnosis import causes
 from steps.orchestration.diagnosis.deleted import recreated_cluster
 from steps.orchestration.diagnosis.follow_up import remaining_advice
@@ -276,10 +275,10 @@ def repair_cluster(options: RepairClusterOptions) -> RepairClusterOutputs:
 
 def _request(cluster: Cluster, options: RepairOptions) -> Request:
     """Check the parameters against the cluster. Raise Refused if the cluster is being deleted."""
-    accepted = accepted_findings(options.accept, [UNREACHABLE, _fence.ACCEPT])
+    accepted = accepted_findings(options.accept, [UNREACHABLE, fence.ACCEPT])
     request = Request(
         accept_unreachable=UNREACHABLE in accepted,
-        lifts_fence=_fence.ACCEPT in accepted,
+        lifts_fence=fence.ACCEPT in accepted,
         winner=_pod(cluster, "from", options.winner) if options.winner else "",
         fenced=frozenset(_pod(cluster, "fenced", name) for name in (options.fenced or "").split(",") if name),
     )

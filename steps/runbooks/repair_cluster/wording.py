@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterable
 
 from steps.clients.mysql.gtid import SHOWN_CHARACTERS, describe_gtids
-from steps.cluster.repair.errant import find_errant
-from steps.cluster.repair.plan import Kind, Outsider, Plan, Request
-from steps.cluster.repair.state import Survey
-from steps.core.report.text import counted, numbered, wrapped
+from steps.cluster.operations.repair.errant import find_errant
+from steps.cluster.operations.repair.plan import Kind, Outsider, Plan, Request
+from steps.cluster.operations.repair.state import Survey
+from steps.core.text import counted, numbered, wrapped
 from steps.runbooks.repair_cluster.archive import NOT_ENABLED
 
 _DESCRIBED_GTIDS = re.compile(r"[\d,]+ transactions? \([^)]*\)")

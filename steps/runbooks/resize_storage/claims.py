@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, Invalid
 from steps.clients.kube.pods import is_terminating, name_of
-from steps.cluster.client import Kube
-from steps.cluster.operator.data_volumes import claim_ordinal, requested_size, size_request
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import pod_name
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.data_volumes import claim_ordinal, requested_size, size_request
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.core.errors import Refused
 from steps.runbooks.resize_storage.sizes import bytes_of
 

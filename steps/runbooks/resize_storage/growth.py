@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import abandoning_finalizers, is_ready, is_terminating, name_of, why_not_ready
-from steps.cluster.client import Kube
-from steps.cluster.health.read_volumes import DF_SECONDS
-from steps.cluster.health.storage import parse_df
-from steps.cluster.operator.data_volumes import DATA_DIRECTORY
-from steps.cluster.restarts.down_members import release_stopped
-from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, server_instance
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.data_volumes import DATA_DIRECTORY
+from steps.cluster.model.operator.server_container import SERVER_CONTAINER
+from steps.cluster.operations.restarts.down_members import release_stopped
+from steps.cluster.operations.restarts.restart_plan import server_instance
+from steps.cluster.state.facts.read_volumes import DF_SECONDS, parse_df
 from steps.core.errors import StepError, Temporary, TimedOut, VerdictAborted
 from steps.core.log import log
 from steps.core.polling import now, poll

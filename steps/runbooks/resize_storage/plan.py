@@ -6,14 +6,14 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from steps.clients.kube.pods import is_terminating
-from steps.cluster.client import Kube
 from steps.cluster.health.storage import new_volume_advice
-from steps.cluster.operator.data_volumes import size_in_spec
-from steps.cluster.resource import Cluster
-from steps.cluster.topology import read_topology
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.data_volumes import size_in_spec
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.topology import read_topology
 from steps.core.advice import Advice
 from steps.core.errors import Refused, StepError
-from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
+from steps.core.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 from steps.runbooks.resize_storage import stateful_set
 from steps.runbooks.resize_storage.claims import Claim, read_claims, request_size
 from steps.runbooks.resize_storage.sizes import bytes_of, explained

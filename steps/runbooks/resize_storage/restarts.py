@@ -10,14 +10,15 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.pods import backoff_reason, is_ready, is_terminating, name_of
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.client import Kube
 from steps.cluster.locks.hold import HeldLock
-from steps.cluster.login import find_login
-from steps.cluster.restarts.down_members import wait_for_members
-from steps.cluster.restarts.restart import RestartEvent, reasons_not_to_restart, restart
-from steps.cluster.restarts.restart_plan import SPARED, START_SECONDS, RestartOptions, last_failure, server_instance
-from steps.cluster.topology import server_addresses
-from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.server_container import last_failure
+from steps.cluster.operations.restarts.down_members import wait_for_members
+from steps.cluster.operations.restarts.restart import RestartEvent, reasons_not_to_restart, restart
+from steps.cluster.operations.restarts.restart_plan import SPARED, START_SECONDS, RestartOptions, server_instance
+from steps.cluster.state.login import find_login
+from steps.cluster.state.topology import server_addresses
+from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import StepError, VerdictAborted
 from steps.core.log import log
 from steps.runbooks.resize_storage.stateful_set import is_outdated

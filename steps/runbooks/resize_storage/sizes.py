@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import math
 
-from steps.clients.kube.quantities import amount
-from steps.cluster.health.storage import quantity
+from steps.clients.kube.quantities import amount, quantity
 
 MIB, GIB = 1 << 20, 1 << 30
 

@@ -14,11 +14,11 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, Forbidden, Invalid, NotFound
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.kube.retry import retry_on_conflict
-from steps.cluster.client import Kube
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.operator.data_volumes import claim_template, requested_size, size_in_spec, spec_with_size
-from steps.cluster.resource import Cluster
-from steps.cluster.restarts.revisions import REVISION_LABEL
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.data_volumes import claim_template, requested_size, size_in_spec, spec_with_size
+from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.restarts.revisions import REVISION_LABEL
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import poll

@@ -8,24 +8,24 @@ from dataclasses import dataclass, replace
 import click
 
 from steps.clients.kube.pods import is_terminating, name_of
-from steps.cluster import options as shared
-from steps.cluster._switching import rules as switching
-from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.locks.queue import unfinished_rollback
 from steps.cluster.locks.record import SUSPENDED, ClusterLock
-from steps.cluster.operator.data_volumes import spec_with_size
-from steps.cluster.options import resubmit
-from steps.cluster.policy.auto_repair import MAX_STORAGE
-from steps.cluster.restarts.refusals import outage_advice
-from steps.cluster.restarts.restart_plan import too_few_servers
-from steps.cluster.spec import gitops
-from steps.cluster.spec.innodbcluster import QUANTITY
+from steps.cluster.model import options as shared
+from steps.cluster.model.operator.data_volumes import spec_with_size
+from steps.cluster.model.options import resubmit
+from steps.cluster.model.policy.auto_repair import MAX_STORAGE
+from steps.cluster.model.spec import gitops
+from steps.cluster.model.spec.innodbcluster import QUANTITY
+from steps.cluster.operations.restarts.refusals import outage_advice
+from steps.cluster.operations.restarts.restart_plan import too_few_servers
+from steps.cluster.operations.switching import rules as switching
+from steps.cluster.operations.switching.rules import SwitchRules
 from steps.core import advice
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Refused, StepError, Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll
-from steps.core.report.text import DRY_RUN, wrapped
+from steps.core.text import DRY_RUN, wrapped
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.resize_storage import stateful_set
 from steps.runbooks.resize_storage.claims import read_claims, request_size, resize_warnings

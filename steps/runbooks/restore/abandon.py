@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 from steps.backups.loading import state as restore_state
-from steps.backups.loading.load import LOCK_SECONDS
 from steps.backups.loading.rows import Target
-from steps.backups.loading.stored_request import ANNOTATION
 from steps.backups.loading.temporary_settings import put_back
-from steps.backups.loading.unfinished import CLONED_ANNOTATION, FINISHED_ANNOTATION, UnfinishedRestore, read_unfinished
+from steps.backups.restoring.load import LOCK_SECONDS
+from steps.backups.restoring.stored_request import ANNOTATION
+from steps.backups.restoring.unfinished import (
+    CLONED_ANNOTATION,
+    FINISHED_ANNOTATION,
+    UnfinishedRestore,
+    read_unfinished,
+)
 from steps.backups.swap.replace import discard
 from steps.clients.mysql.connection import Connection, query
-from steps.cluster.client import CLUSTERS, Kube
-from steps.cluster.resource import Cluster
-from steps.cluster.restores import recovery as recovery_state
-from steps.cluster.restores.scope import read_existing_objects
-from steps.cluster.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, SCHEMA, read_restores
+from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.restores import recovery as recovery_state
+from steps.cluster.state.restores.scope import read_existing_objects
+from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, SCHEMA, read_restores
 from steps.core.errors import Refused, Temporary
 from steps.core.log import log
 from steps.orchestration.frame.change import Plan

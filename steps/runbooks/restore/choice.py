@@ -8,15 +8,15 @@ from dataclasses import fields
 from functools import cached_property
 from typing import Generic, TypeVar
 
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.dump_format.metadata import RestorePlan, read_plan
-from steps.backups.loading.stored_request import Parameters
 from steps.backups.physical.seeding.choice import check_same_backup
 from steps.backups.recovery.target import find_plan, parse_target
-from steps.cluster import client
-from steps.cluster.policy import approved_plan, protection
+from steps.backups.restoring.stored_request import Parameters
+from steps.clients.kube.workflows import arguments_of
+from steps.cluster.model import client
+from steps.cluster.model.policy import approved_plan, protection
 from steps.orchestration.frame.change import AWAITS_APPROVAL, Plan
-from steps.orchestration.manifest import arguments_of
 from steps.runbooks.restore import request
 from steps.runbooks.restore.options import BackupSelection, NewClusterOptions
 

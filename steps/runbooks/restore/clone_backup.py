@@ -7,15 +7,13 @@ from contextlib import closing
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.catalog.leases import read_lease
 from steps.backups.loading import temporary_settings
 from steps.backups.loading.disabled_events import disable_events, list_disabled
 from steps.backups.loading.grants import allow_partial_revokes
-from steps.backups.loading.load import RestoreOutputs
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings_plan import with_variables
-from steps.backups.loading.stored_request import mark_new_cluster
 from steps.backups.physical.seeding.baseline import continuing, read_baseline
 from steps.backups.physical.seeding.choice import NewCluster, open_backup
 from steps.backups.physical.seeding.recipient import resume
@@ -23,19 +21,18 @@ from steps.backups.physical.seeding.seed import seed
 from steps.backups.recovery import run as recovery
 from steps.backups.recovery.replay_settings import source_values
 from steps.backups.recovery.uncertain_accounts import LiveValue
+from steps.backups.restoring.load import RestoreOutputs
+from steps.backups.restoring.stored_request import mark_new_cluster
 from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.clients.mysql.prepared_xa import announce_prepared
-from steps.cluster import client
-from steps.cluster.resource import Cluster
-from steps.cluster.restores.recovery import RecoveryState, read_recovery
-from steps.cluster.spec.copy import separate_keyring
-from steps.cluster.spec.creation import plan_cluster
-from steps.cluster.spec.innodbcluster import (
-    CREATED_BY_ANNOTATION,
-    new_password,
-    root_secret,
-)
+from steps.cluster.model import client
+from steps.cluster.model.labels import CREATED_BY_ANNOTATION
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.copy import separate_keyring
+from steps.cluster.model.spec.creation import plan_cluster
+from steps.cluster.model.spec.innodbcluster import new_password, root_secret
+from steps.cluster.state.restores.recovery import RecoveryState, read_recovery
 from steps.core.declare import step
 from steps.core.errors import Refused
 from steps.core.termination import fail_on_sigterm

@@ -5,21 +5,21 @@ from __future__ import annotations
 from contextlib import closing
 
 from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy, read_source, sized_like
-from steps.backups.loading.stored_request import mark_new_cluster
 from steps.backups.loading.time_zone import defer_time_zone
+from steps.backups.restoring.stored_request import mark_new_cluster
 from steps.clients.mysql.option_file import settings_of
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.operator.old_volumes import describe_old_data, leftover_claims
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.copy import differences
-from steps.cluster.spec.creation import create_cluster, plan_cluster
-from steps.cluster.spec.innodbcluster import (
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.copy import differences
+from steps.cluster.model.spec.creation import create_cluster, plan_cluster
+from steps.cluster.model.spec.innodbcluster import (
     ClusterRequest,
     my_cnf,
 )
-from steps.cluster.spec.references import references
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.model.spec.references import references
+from steps.cluster.model.spec.source import SourceSpec
+from steps.cluster.operations.creation.old_volumes import describe_old_data, leftover_claims
 from steps.core.declare import step
 from steps.core.log import log
 from steps.runbooks.restore import request

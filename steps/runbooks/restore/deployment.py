@@ -8,13 +8,14 @@ from dataclasses import dataclass, replace
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.like import earlier_copy, sized_like
 from steps.backups.loading.settings_plan import new_cluster_settings, settings_to_deploy
-from steps.cluster.policy.production import is_production
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.build import build_cluster
-from steps.cluster.spec.copy import lacking, spec_for
-from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, ClusterRequest, has_settings
-from steps.cluster.spec.profiles import Profiles
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.model.labels import ENVIRONMENT_LABEL
+from steps.cluster.model.policy.production import is_production
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.build import build_cluster
+from steps.cluster.model.spec.copy import lacking, spec_for
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, has_settings
+from steps.cluster.model.spec.profiles import Profiles
+from steps.cluster.model.spec.source import SourceSpec
 from steps.core.errors import BadParameters
 
 

@@ -4,27 +4,27 @@ from __future__ import annotations
 
 from typing import Any
 
-from steps.backups.catalog.manifest import NotADump
+from steps.backups.dump_format.manifest import NotADump
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading import state as restore_state
-from steps.backups.loading.load import check_empty, check_server, check_tables, find_begun
 from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.loading.objects import missing_accounts, unrelated_schemas
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import prepare_cluster
 from steps.backups.loading.strict_mode import require_strict_tables
 from steps.backups.recovery.run import check_recovery
+from steps.backups.restoring.load import check_empty, check_server, check_tables, find_begun
 from steps.backups.swap.catalog import TRIGGER, read_catalog
 from steps.backups.swap.displaced_tables import is_replaced, plan_moves, stored_programs
 from steps.backups.swap.rename import Swap
 from steps.backups.swap.staging import qualified
 from steps.backups.swap.triggers import read_triggers
 from steps.clients.mysql.connection import Connection
-from steps.cluster.restores.recovery import read_recovery
-from steps.cluster.restores.scope import read_existing_objects
-from steps.cluster.restores.state import REPLACE_PHASES, Restore
+from steps.cluster.state.restores.recovery import read_recovery
+from steps.cluster.state.restores.scope import read_existing_objects
+from steps.cluster.state.restores.state import REPLACE_PHASES, Restore
 from steps.core.log import log
-from steps.core.report.text import counted, join_names
+from steps.core.text import counted, join_names
 from steps.orchestration.frame.change import Plan
 from steps.runbooks.restore.choice import BackupChoice
 

@@ -8,26 +8,26 @@ from dataclasses import dataclass, replace
 import click
 
 from steps.backups.catalog.foreign_dumps import is_foreign
-from steps.backups.catalog.manifest import PHYSICAL
 from steps.backups.catalog.missing_files import from_first_intact
+from steps.backups.dump_format.manifest import PHYSICAL
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.like import read_source, report_unapplied
-from steps.backups.loading.cloning import MIN_TRANSACTIONS, can_start_alone, is_worth_cloning
 from steps.backups.loading.extensions import has_extensions
-from steps.backups.loading.load import check_empty, check_tables, is_older
 from steps.backups.loading.settings_plan import new_cluster_settings
-from steps.backups.loading.stored_request import CHOSEN, Parameters, encode
-from steps.backups.loading.stranded_servers import wait_for_servers
 from steps.backups.loading.strict_mode import may_have_lenient_table
 from steps.backups.physical.seeding.choice import NewCluster, open_backup, unfinished_backup
 from steps.backups.recovery.conflicts import foresee
 from steps.backups.recovery.run import begun_backup
-from steps.cluster.credentials import root_credentials
-from steps.cluster.spec import options as spec_options
-from steps.cluster.spec.build import describe_size
-from steps.cluster.spec.copy import lacking, spec_for
-from steps.cluster.spec.creation import preview_cluster
-from steps.cluster.spec.innodbcluster import (
+from steps.backups.restoring.cloning import MIN_TRANSACTIONS, can_start_alone, is_worth_cloning
+from steps.backups.restoring.load import check_empty, check_tables, is_older
+from steps.backups.restoring.stored_request import CHOSEN, Parameters, encode
+from steps.backups.restoring.stranded_servers import wait_for_servers
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.spec import options as spec_options
+from steps.cluster.model.spec.build import describe_size
+from steps.cluster.model.spec.copy import lacking, spec_for
+from steps.cluster.model.spec.creation import preview_cluster
+from steps.cluster.model.spec.innodbcluster import (
     DEFAULT_REQUEST,
     SETTINGS,
     VERSION,
@@ -35,8 +35,8 @@ from steps.cluster.spec.innodbcluster import (
     release_of,
     version_for,
 )
-from steps.cluster.spec.profiles import read_profiles
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.model.spec.profiles import read_profiles
+from steps.cluster.model.spec.source import SourceSpec
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import log

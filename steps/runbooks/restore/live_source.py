@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.recovery.source_cluster import find_source
 from steps.backups.recovery.uncertain_accounts import LiveValue
 from steps.clients.mysql.connection import query
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.primary import primary_session
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.primary import primary_session
 from steps.core.errors import StepError
 from steps.core.log import log
 

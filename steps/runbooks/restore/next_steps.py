@@ -5,25 +5,25 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from steps.backups.loading.load import RestoreOutputs
 from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import RestoreOutputs
 from steps.clients.mysql.connection import Connection, query, quoted
-from steps.cluster.application_account import PRIVILEGES
-from steps.cluster.application_login import ApplicationLogin, read_logins
-from steps.cluster.client import CLUSTERS, Kube
-from steps.cluster.function_calls import missing_call_warnings
 from steps.cluster.health.application_logins import judge_logins
 from steps.cluster.health.finding import advice_of
-from steps.cluster.operator.accounts import is_internal, names_in_secrets, sql_command
-from steps.cluster.resource import Cluster
-from steps.cluster.restores.scope import read_existing_objects
-from steps.cluster.secret_advice import RESTORED_PASSWORDS, restored_passwords
-from steps.cluster.topology import server_addresses
+from steps.cluster.health.secret_advice import RESTORED_PASSWORDS, restored_passwords
+from steps.cluster.model.application_account import PRIVILEGES
+from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.application_login import ApplicationLogin, read_logins
+from steps.cluster.state.function_calls import missing_call_warnings
+from steps.cluster.state.operator.accounts import is_internal, names_in_secrets, sql_command
+from steps.cluster.state.restores.scope import read_existing_objects
+from steps.cluster.state.topology import server_addresses
 from steps.core.advice import Advice, Risk, manual, offer
 from steps.core.log import log
-from steps.core.report.text import join_names
 from steps.core.submission import submit
+from steps.core.text import join_names
 
 _GRANTS = "SELECT privilege_type FROM information_schema.schema_privileges WHERE grantee = %s"
 

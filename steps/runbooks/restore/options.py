@@ -7,12 +7,12 @@ from dataclasses import dataclass
 import click
 
 from steps.backups.like import like as like_option
-from steps.backups.loading.stored_request import parameters_of
 from steps.backups.mirror.location import LocationOptions
 from steps.backups.recovery.target import RecoveryOptions
-from steps.cluster import options as shared
-from steps.cluster.spec import options as spec_options
-from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, KEEP, QUANTITY, SETTINGS, VERSION, ClusterRequest
+from steps.backups.restoring.stored_request import parameters_of
+from steps.cluster.model import options as shared
+from steps.cluster.model.spec import options as spec_options
+from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, KEEP, QUANTITY, SETTINGS, VERSION, ClusterRequest
 from steps.core.declare import TargetOptions, option_field
 from steps.runbooks.restore import request
 

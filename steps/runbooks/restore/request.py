@@ -11,20 +11,21 @@ import click
 from steps.backups.catalog.foreign_dumps import BACKUP, find_foreign, is_foreign
 from steps.backups.catalog.leases import FOLDER, read_lease
 from steps.backups.catalog.listing import BACKUP_NAME, find_backup, parse_backup, read_catalog, read_head
-from steps.backups.dump_format.layout import InvalidDump, backup_prefix
+from steps.backups.documents import InvalidDump
+from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.rows import Target
-from steps.backups.loading.stored_request import ANNOTATION, CHOSEN, Parameters, decode
-from steps.backups.loading.unfinished import UnfinishedRestore, continued_backup, read_unfinished
 from steps.backups.recovery.partial_backups import best_of_latest, log_choice
+from steps.backups.restoring.stored_request import ANNOTATION, CHOSEN, Parameters, decode
+from steps.backups.restoring.unfinished import UnfinishedRestore, continued_backup, read_unfinished
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.name_pattern import SCHEMA_LIST, TABLE_LIST, split_name, split_patterns
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.resource import Cluster
-from steps.cluster.restores.scope import parse_tables
-from steps.cluster.topology import read_topology
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.restores.scope import parse_tables
+from steps.cluster.state.topology import read_topology
 from steps.core.declare import option
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters, StepError

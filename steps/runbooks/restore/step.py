@@ -15,29 +15,30 @@ from functools import partial
 
 import click
 
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.catalog.foreign_dumps import BACKUP
 from steps.backups.catalog.leases import read_lease
-from steps.backups.catalog.manifest import NotADump
+from steps.backups.dump_format.manifest import NotADump
 from steps.backups.like import planned_servers
 from steps.backups.loading.appliers import ApplierFailed
-from steps.backups.loading.cloning import LoneServer, grow
 from steps.backups.loading.grants import share_partial_revokes
-from steps.backups.loading.load import RestoreOutputs, restore_from
-from steps.backups.loading.primary import find_primary, on_primary
 from steps.backups.loading.rows import Target
-from steps.backups.loading.stored_request import ANNOTATION, CHOSEN
-from steps.backups.loading.stranded_servers import clean_up_servers
 from steps.backups.loading.time_zone import apply_time_zone, deferred_time_zone
 from steps.backups.loading.unlogged import IsAlone, never_alone
 from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, unfinished_backup
 from steps.backups.recovery.run import begun_backup, recover
+from steps.backups.restoring.cloning import LoneServer, grow
+from steps.backups.restoring.load import RestoreOutputs, restore_from
+from steps.backups.restoring.primary import find_primary, on_primary
+from steps.backups.restoring.stored_request import ANNOTATION, CHOSEN
+from steps.backups.restoring.stranded_servers import clean_up_servers
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.time_limits import short_time_limits
-from steps.cluster.client import CLUSTERS
-from steps.cluster.join_guard_event import update_guard_events
-from steps.cluster.migration.record import require_no_move
-from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, SCRATCH_LABEL
+from steps.cluster.model.client import CLUSTERS
+from steps.cluster.model.labels import SCRATCH_LABEL
+from steps.cluster.model.move_record import require_no_move
+from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST
+from steps.cluster.operations.join_guard_event import update_guard_events
 from steps.core.declare import option_field, step
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary

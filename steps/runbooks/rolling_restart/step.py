@@ -8,14 +8,14 @@ from datetime import UTC, datetime
 
 import click
 
-from steps.cluster import options as shared
-from steps.cluster._switching import rules as switching
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.restarts import restart_plan
-from steps.cluster.restarts.election import election_weights
-from steps.cluster.restarts.refusals import restart_refusals
-from steps.cluster.restarts.restart import identities, restart
-from steps.cluster.restarts.restart_plan import Method, RestartOptions, server_instance
+from steps.cluster.model import options as shared
+from steps.cluster.operations.election import election_weights
+from steps.cluster.operations.restarts import restart_plan
+from steps.cluster.operations.restarts.refusals import restart_refusals
+from steps.cluster.operations.restarts.restart import identities, restart
+from steps.cluster.operations.restarts.restart_plan import Method, RestartOptions, server_instance
+from steps.cluster.operations.switching import rules as switching
+from steps.cluster.operations.switching.rules import SwitchRules
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log

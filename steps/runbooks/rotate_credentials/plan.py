@@ -7,15 +7,15 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 
 from steps.clients.mysql.password_hash import is_supported, matches
-from steps.cluster.application_account import digest
-from steps.cluster.resource import Cluster
-from steps.cluster.secret_advice import (
+from steps.cluster.health.secret_advice import (
     disagreement_advice,
     restored_password_advice,
     restored_passwords,
     rotation_advice,
     selection,
 )
+from steps.cluster.model.application_account import digest
+from steps.cluster.model.resource import Cluster
 from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import BadParameters
 from steps.core.submission import submit

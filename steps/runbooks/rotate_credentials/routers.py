@@ -9,8 +9,8 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound, TooManyRequests
 from steps.clients.kube.pods import is_ready, is_terminating, name_of, why_not_ready
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, query, session
-from steps.cluster.client import Kube
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll

@@ -13,12 +13,12 @@ from dataclasses import dataclass, field
 from urllib.parse import quote
 
 from steps.clients.kube.api import Object
-from steps.cluster.application_account import is_secret_of
-from steps.cluster.client import Kube
-from steps.cluster.operator.accounts import ADMIN_KEYS, ROUTER_KEYS
-from steps.cluster.resource import KIND, Cluster
-from steps.cluster.secret_advice import secret_name
-from steps.cluster.spec.gitops import ARGO_CD, manager_of
+from steps.cluster.health.secret_advice import secret_name
+from steps.cluster.model.application_account import is_secret_of
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import KIND, Cluster
+from steps.cluster.model.spec.gitops import ARGO_CD, manager_of
+from steps.cluster.state.operator.accounts import ADMIN_KEYS, ROUTER_KEYS
 from steps.core.errors import Refused
 
 ROOT, OPERATOR, ROUTER = "root", "operator", "router"

@@ -8,12 +8,12 @@ from dataclasses import replace
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, refuses_statement, session
 from steps.clients.mysql.password_hash import hash_like, matches
-from steps.cluster.client import Kube
-from steps.cluster.operator.accounts import pods_with_accounts
-from steps.cluster.primary import primary_session
-from steps.cluster.resource import Cluster
-from steps.cluster.tls import trust_for
-from steps.cluster.topology import Topology, read_views, server_addresses
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.tls import trust_for
+from steps.cluster.state.operator.accounts import pods_with_accounts
+from steps.cluster.state.primary import primary_session
+from steps.cluster.state.topology import Topology, read_views, server_addresses
 from steps.core.errors import StepError, Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll

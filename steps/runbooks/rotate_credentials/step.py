@@ -10,24 +10,24 @@ import click
 
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.password_hash import matches
-from steps.cluster import options as shared
-from steps.cluster.application_account import read_accounts
-from steps.cluster.client import Kube
-from steps.cluster.operator.accounts import ARCHIVER, account_for
-from steps.cluster.primary import primary_session
-from steps.cluster.resource import Cluster
-from steps.cluster.secret_advice import APPLICATION, rotation_advice
-from steps.cluster.spec.innodbcluster import new_password
-from steps.cluster.topology import read_topology
-from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster, wait_until
+from steps.cluster.health.secret_advice import APPLICATION, rotation_advice
+from steps.cluster.model import options as shared
+from steps.cluster.model.application_account import read_accounts
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.innodbcluster import new_password
+from steps.cluster.state.operator.accounts import ARCHIVER, account_for
+from steps.cluster.state.primary import primary_session
+from steps.cluster.state.topology import read_topology
+from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster, wait_until
 from steps.core.advice import Advice, Risk, offer, take_offered
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text
 from steps.core.polling import now, poll
-from steps.core.report.text import numbered, wrapped
 from steps.core.submission import submit
+from steps.core.text import numbered, wrapped
 from steps.orchestration.diagnosis.follow_up import remaining_advice
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.rotate_credentials import plan as rules

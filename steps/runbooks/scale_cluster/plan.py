@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from steps.cluster.operator.old_volumes import MOST_SERVERS
-from steps.cluster.restarts.election import choose_primary
-from steps.cluster.restarts.soundness import switch_refusals
-from steps.cluster.spec.innodbcluster import claim_name, even_count_warning, pod_name
-from steps.cluster.topology import Topology
-from steps.core.report.text import DRY_RUN
+from steps.cluster.model.spec.innodbcluster import claim_name, even_count_warning, pod_name
+from steps.cluster.operations.creation.old_volumes import MOST_SERVERS
+from steps.cluster.operations.election import choose_primary
+from steps.cluster.operations.restarts.soundness import switch_refusals
+from steps.cluster.state.topology import Topology
+from steps.core.text import DRY_RUN
 
 
 @dataclass(frozen=True)
@@ -184,7 +184,7 @@ def next_primary(
 ) -> str:
     """Choose a new primary from the members that are not in `removed`. Return its pod, or "" if none is eligible.
 
-    `weights` and `queued` are passed to :func:`steps.cluster.restarts.election.choose_primary`.
+    `weights` and `queued` are passed to :func:`steps.cluster.operations.election.choose_primary`.
     """
     candidates = [m for m in topology.members if m.state == "ONLINE" and m.pod and m.pod not in removed]
     best = choose_primary(candidates, weights or {}, queued or {})

@@ -8,10 +8,10 @@ from dataclasses import dataclass, field, replace
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import held_gtids
-from steps.cluster.divergence import compare_members
-from steps.cluster.health.read_facts import beyond_primary
-from steps.cluster.topology import Topology, executed_gtids, server_addresses
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.state.divergence import compare_members
+from steps.cluster.state.facts.read_facts import beyond_primary
+from steps.cluster.state.topology import Topology, executed_gtids, server_addresses
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.errors import StepError
 
 

@@ -13,31 +13,31 @@ import click
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
-from steps.cluster import options as shared
-from steps.cluster._switching import rules as switching
-from steps.cluster._switching.candidates import ranked_pods, unready_members, unready_refusals
-from steps.cluster._switching.pending import pending_action
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.client import CLUSTERS, Kube
-from steps.cluster.config import partial_revokes
-from steps.cluster.config._inherited import inherit_configuration
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.hold import interrupted_run
-from steps.cluster.operator.cloned_servers import ClonedServers
-from steps.cluster.operator.old_volumes import OldVolumes, claim_of
-from steps.cluster.restarts.election import applier_queues, election_weights
-from steps.cluster.restarts.set_primary import move_primary
-from steps.cluster.restarts.soundness import unsound_members
-from steps.cluster.spec import gitops
-from steps.cluster.spec.innodbcluster import pod_name
-from steps.cluster.topology import Member, Topology
-from steps.cluster.waiting import ClusterSnapshot, read_cluster, read_settled_cluster, wait_until
+from steps.cluster.model import options as shared
+from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.spec import gitops
+from steps.cluster.model.spec.innodbcluster import pod_name
+from steps.cluster.operations import partial_revokes
+from steps.cluster.operations.creation.cloned_servers import ClonedServers
+from steps.cluster.operations.creation.old_volumes import OldVolumes, claim_of
+from steps.cluster.operations.election import applier_queues, election_weights
+from steps.cluster.operations.inherited_config import inherit_configuration
+from steps.cluster.operations.restarts.set_primary import move_primary
+from steps.cluster.operations.restarts.soundness import unsound_members
+from steps.cluster.operations.switching import rules as switching
+from steps.cluster.operations.switching.candidates import ranked_pods, unready_members, unready_refusals
+from steps.cluster.operations.switching.pending import pending_action
+from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.topology import Member, Topology
+from steps.cluster.state.waiting import ClusterSnapshot, read_cluster, read_settled_cluster, wait_until
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import now
-from steps.core.report.text import DRY_RUN
+from steps.core.text import DRY_RUN
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.scale_cluster import removal
 from steps.runbooks.scale_cluster.plan import Action, CurrentSize, describe, plan

@@ -12,17 +12,17 @@ from steps.backups.status.binlogs import BinlogStatus
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import NOT_COMPLETED, OVER, instance_labels
-from steps.cluster._standby.role import CREATE, role_of
-from steps.cluster.client import Kube
-from steps.cluster.policy._mirror import MIRROR
-from steps.cluster.resource import Cluster
-from steps.cluster.waiting import is_being_created
+from steps.clients.kube.workflows import NOT_COMPLETED, OVER, arguments_of, instance_labels, template_of
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.mirror import MIRROR
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.standby_role import CREATE, role_of
+from steps.cluster.state.waiting import is_being_created
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.registry import find_step
 from steps.core.submission import submit
-from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL, arguments_of, template_of
+from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL
 from steps.orchestration.schedules.start import ARCHIVE, BACKUP, GUARD, create_run, new_workflow
 
 REASON_LABEL = "tiphys.dev/binlog-backup"

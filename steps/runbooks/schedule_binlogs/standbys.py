@@ -2,10 +2,11 @@
 
 from datetime import UTC, datetime
 
-from steps.cluster._standby.role import FOLLOW, role_of
-from steps.cluster._standby.status import judge_role, status_of
-from steps.cluster.client import Kube
 from steps.cluster.health.finding import CRITICAL, OK, health
+from steps.cluster.health.standby import judge_role
+from steps.cluster.model.client import Kube
+from steps.cluster.model.standby_role import FOLLOW, role_of
+from steps.cluster.state.follower import status_of
 from steps.core.errors import StepError
 from steps.runbooks.schedule_binlogs.mirrors import Supervised
 from steps.runbooks.schedule_binlogs.runs import ClusterRuns, live_runs

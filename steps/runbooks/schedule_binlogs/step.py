@@ -10,15 +10,15 @@ from datetime import UTC, datetime
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.status.binlogs import BinlogStatus, read_binlog_status
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
-from steps.orchestration.schedules.idle import _has_second_site, set_idle
+from steps.orchestration.schedules.idle import has_second_site, set_idle
 from steps.orchestration.schedules.start import ARCHIVE, GUARD, ScheduleProblem, select_clusters
 from steps.runbooks.schedule_binlogs.mirrors import reconcile_mirrors
 from steps.runbooks.schedule_binlogs.runs import ClusterRuns, live_runs
@@ -87,7 +87,7 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
 def _reconcile_archivers(kube: Kube, now: datetime) -> tuple[ScheduleBinlogsOutputs, list[str]]:
     resources, problems = select_clusters(kube, BINLOGS_LABEL)
     guarded, guards = select_clusters(kube, JOIN_GUARD)[0], list[str]()
-    set_idle(kube, idle=not (resources or guarded or _has_second_site(kube)))
+    set_idle(kube, idle=not (resources or guarded or has_second_site(kube)))
     live = live_runs(kube) if resources or guarded else []
     for resource in guarded:
         runs = ClusterRuns(kube, resource, live, now)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import mysql.connector
 
 from steps.clients.mysql.connection import Connection, query, quoted
-from steps.cluster.config.native_password import NATIVE_PASSWORD, native_password_setting
+from steps.cluster.model.config.native_password import NATIVE_PASSWORD, native_password_setting
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.runbooks.set_config.settings import Setting

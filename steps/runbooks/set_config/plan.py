@@ -7,9 +7,9 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from steps.clients.mysql.option_file import has_value, loose_settings, merge_settings, same_value, settings_of
-from steps.cluster.config.stored import StoredConfig
-from steps.cluster.restarts.restart_plan import restart_scope
-from steps.core.report.text import WIDTH
+from steps.cluster.model.config.stored import StoredConfig
+from steps.cluster.operations.restarts.restart_plan import restart_scope
+from steps.core.text import WIDTH
 from steps.runbooks.set_config.settings import Setting
 
 NARROWEST = 8

@@ -9,19 +9,18 @@ from collections.abc import Callable, Collection, Mapping
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
 from steps.cluster.locks.hold import expiry_time
-from steps.cluster.restarts.restart import MemberNotRejoined, RestartEvent, restart
-from steps.cluster.restarts.restart_plan import (
-    SERVER_CONTAINER,
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.server_container import SERVER_CONTAINER, crash_count
+from steps.cluster.operations.restarts.restart import MemberNotRejoined, RestartEvent, restart
+from steps.cluster.operations.restarts.restart_plan import (
     SPARED,
     START_SECONDS,
     Method,
     RestartOptions,
-    crash_count,
     server_instance,
 )
-from steps.cluster.waiting import ClusterSnapshot, wait_until
+from steps.cluster.state.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import StepError, VerdictAborted
 from steps.core.log import log
 from steps.core.polling import now

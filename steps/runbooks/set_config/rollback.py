@@ -10,14 +10,14 @@ import mysql.connector
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, session
 from steps.clients.mysql.option_file import same_value, settings_of
-from steps.cluster.client import Kube
-from steps.cluster.config import stored as cluster_config
-from steps.cluster.config.stored import StoredConfig
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.cluster_lock import ClusterLock, read_annotation
-from steps.cluster.restarts.down_members import suspend_rollback, wait_for_members
-from steps.cluster.restarts.restart_plan import START_SECONDS, ServerInstance, server_instance
-from steps.cluster.topology import server_addresses
+from steps.cluster.model.client import Kube
+from steps.cluster.model.config import stored as cluster_config
+from steps.cluster.model.config.stored import StoredConfig
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.operations.restarts.down_members import suspend_rollback, wait_for_members
+from steps.cluster.operations.restarts.restart_plan import START_SECONDS, ServerInstance, server_instance
+from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.runbooks.set_config.apply import SavedVariable, differences, is_full, read_variables, restore_variables

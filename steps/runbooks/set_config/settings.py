@@ -6,8 +6,8 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from steps.cluster.config.settings_text import parse_settings
-from steps.cluster.spec.innodbcluster import RESERVED_VARIABLES
+from steps.cluster.model.config.settings_text import parse_settings
+from steps.cluster.model.spec.innodbcluster import RESERVED_VARIABLES
 from steps.core.errors import BadParameters
 
 DEFAULT = "DEFAULT"
@@ -124,7 +124,7 @@ FORBIDDEN: dict[str, str] = {
 }
 """Settings that set-config refuses to change, with the reason for each.
 
-:data:`steps.cluster.spec.innodbcluster.RESERVED_VARIABLES` are refused as well.
+:data:`steps.cluster.model.spec.innodbcluster.RESERVED_VARIABLES` are refused as well.
 """
 
 ONLY: dict[str, tuple[frozenset[str], str]] = {
@@ -139,7 +139,7 @@ _RESERVED_REASONS = {
     re.compile(".*(user|bind_address|init_connect|init_replica).*|skip_(grant_tables|networking)|port"): _ACCESS,
     re.compile(r"(.*_)?(file|dir|datadir|basedir|socket|path|directory|directories)|secure_.*|log_error"): _FILES,
 }
-"""Refusal reasons for :data:`steps.cluster.spec.innodbcluster.RESERVED_VARIABLES`, keyed by name pattern.
+"""Refusal reasons for :data:`steps.cluster.model.spec.innodbcluster.RESERVED_VARIABLES`, keyed by name pattern.
 
 Reserved variables that match no pattern are refused because the operator manages them.
 """
@@ -177,7 +177,7 @@ class Setting:
 
 
 def parse(text: str) -> list[Setting]:
-    """Parse the `settings` parameter (see :func:`steps.cluster.config.settings_text.parse_settings`).
+    """Parse the `settings` parameter (see :func:`steps.cluster.model.config.settings_text.parse_settings`).
 
     ``name=DEFAULT`` requests the server's default. ``name=`` sets an empty string, which is a valid value for variables
     such as sql_mode.

@@ -10,23 +10,23 @@ from functools import cached_property
 from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.cluster import options as shared
-from steps.cluster._switching import rules as switching
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.client import Kube
-from steps.cluster.config import stored as cluster_config
-from steps.cluster.health.read_servers import read_server
 from steps.cluster.locks.hold import lock_refusals
-from steps.cluster.restarts.refusals import restart_refusals
-from steps.cluster.restarts.restart import reasons_not_to_restart
-from steps.cluster.restarts.restart_plan import START_SECONDS, Method, server_instance
-from steps.cluster.spec import gitops
-from steps.cluster.topology import server_addresses
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.model import options as shared
+from steps.cluster.model.client import Kube
+from steps.cluster.model.config import stored as cluster_config
+from steps.cluster.model.spec import gitops
+from steps.cluster.operations.restarts.refusals import restart_refusals
+from steps.cluster.operations.restarts.restart import reasons_not_to_restart
+from steps.cluster.operations.restarts.restart_plan import START_SECONDS, Method, server_instance
+from steps.cluster.operations.switching import rules as switching
+from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.facts.read_servers import read_server
+from steps.cluster.state.topology import server_addresses
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
-from steps.core.report.text import DRY_RUN, counted, wrapped
+from steps.core.text import DRY_RUN, counted, wrapped
 from steps.orchestration.frame import change as frame
 from steps.runbooks.set_config.apply import (
     SettingRejected,

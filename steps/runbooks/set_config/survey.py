@@ -8,18 +8,18 @@ from dataclasses import dataclass
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
+from steps.clients.kube.quantities import quantity
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.option_file import settings_of
-from steps.cluster.client import Kube
-from steps.cluster.config import stored as cluster_config
 from steps.cluster.health.config_drift import judge_members_settings
 from steps.cluster.health.finding import OK
-from steps.cluster.health.read_servers import read_server
-from steps.cluster.health.servers import Server
-from steps.cluster.health.storage import quantity
-from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
-from steps.cluster.topology import server_addresses
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.model.client import Kube
+from steps.cluster.model.config import stored as cluster_config
+from steps.cluster.model.operator.server_container import SERVER_CONTAINER
+from steps.cluster.state.facts.read_servers import read_server
+from steps.cluster.state.facts.values import Server
+from steps.cluster.state.topology import server_addresses
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.runbooks.set_config.plan import COMMAND_LINE, MemberSettings, Plan, config_as_in_spec, config_with_settings
 from steps.runbooks.set_config.settings import Setting, forbidden, of_names, warnings
 from steps.runbooks.set_config.validate import check, sources_of

@@ -18,8 +18,8 @@ import mysql.connector
 
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.option_file import rounded
-from steps.cluster.config.native_password import NATIVE_PASSWORD, native_password_setting
-from steps.core.report.text import join_names
+from steps.cluster.model.config.native_password import NATIVE_PASSWORD, native_password_setting
+from steps.core.text import join_names
 from steps.runbooks.set_config.settings import Setting
 
 UNKNOWN_VARIABLE, READ_ONLY, NOT_GLOBAL, WRONG_VALUE = 1193, 1238, 1228, 1231

@@ -12,18 +12,19 @@ from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.pods import is_terminating, name_of, why_not_ready
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.option_file import has_value
-from steps.cluster.client import Kube
-from steps.cluster.config import stored
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.operator.images import pause_updates, resume_updates
-from steps.cluster.operator.resources import server_resources, template_resources, write_resources
-from steps.cluster.restarts.down_members import wait_for_members
-from steps.cluster.restarts.restart import RestartEvent, restart
-from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, START_SECONDS, RestartOptions
-from steps.cluster.restarts.revisions import outdated_identities, outdated_pods, update_revision
-from steps.cluster.spec.amounts import differences
-from steps.cluster.spec.sizing import POOL
-from steps.cluster.waiting import ClusterSnapshot, read_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.config import stored
+from steps.cluster.model.operator.images import pause_updates, resume_updates
+from steps.cluster.model.operator.resources import server_resources, template_resources, write_resources
+from steps.cluster.model.operator.server_container import SERVER_CONTAINER
+from steps.cluster.model.spec.amounts import differences
+from steps.cluster.model.spec.sizing import POOL
+from steps.cluster.operations.restarts.down_members import wait_for_members
+from steps.cluster.operations.restarts.restart import RestartEvent, restart
+from steps.cluster.operations.restarts.restart_plan import START_SECONDS, RestartOptions
+from steps.cluster.operations.restarts.revisions import outdated_identities, outdated_pods, update_revision
+from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from steps.core.documents import lookup
 from steps.core.errors import StepError, VerdictAborted
 from steps.core.log import log

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.option_file import merge_settings, rounded, same_value, settings_of
-from steps.cluster.config.stored import StoredConfig
-from steps.cluster.spec.amounts import MIB
-from steps.cluster.spec.sizing import POOL
-from steps.cluster.topology import Topology
+from steps.cluster.model.config.stored import StoredConfig
+from steps.cluster.model.spec.amounts import MIB
+from steps.cluster.model.spec.sizing import POOL
+from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll

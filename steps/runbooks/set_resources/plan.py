@@ -7,12 +7,12 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from steps.clients.mysql.option_file import rounded, settings_of
-from steps.cluster.config.stored import StoredConfig
-from steps.cluster.health.servers import Server
-from steps.cluster.operator.resources import Resources
-from steps.cluster.restarts.restart_plan import restart_scope
-from steps.cluster.spec.amounts import GIB, differences, format_amount, parse_pool
-from steps.cluster.spec.sizing import CACHES, POOL, needed_memory
+from steps.cluster.model.config.stored import StoredConfig
+from steps.cluster.model.operator.resources import Resources
+from steps.cluster.model.spec.amounts import GIB, differences, format_amount, parse_pool
+from steps.cluster.model.spec.sizing import CACHES, POOL, needed_memory
+from steps.cluster.operations.restarts.restart_plan import restart_scope
+from steps.cluster.state.facts.values import Server
 from steps.core.errors import StepError
 from steps.runbooks.set_resources.buffer_pool import Pool, config_with_pool
 

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.quantities import amount
-from steps.cluster.client import Kube
-from steps.cluster.operator.resources import Resources
-from steps.cluster.spec.amounts import FIELDS
-from steps.cluster.spec.quota import counts_all_servers, exceeded_quotas
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.resources import Resources
+from steps.cluster.model.spec.amounts import FIELDS
+from steps.cluster.model.spec.quota import counts_all_servers, exceeded_quotas
 from steps.core.documents import lookup
 
 

@@ -7,14 +7,14 @@ from dataclasses import replace
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.kube.quantities import amount
-from steps.cluster.client import Kube
-from steps.cluster.config import stored
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.operator.images import tag, template_tag, updates_paused
-from steps.cluster.operator.resources import server_resources, spec_resources, template_resources
-from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, was_oom_killed
-from steps.cluster.spec.amounts import differences, resized
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.model.client import Kube
+from steps.cluster.model.config import stored
+from steps.cluster.model.operator.images import tag, template_tag, updates_paused
+from steps.cluster.model.operator.resources import server_resources, spec_resources, template_resources
+from steps.cluster.model.operator.server_container import SERVER_CONTAINER, was_oom_killed
+from steps.cluster.model.spec.amounts import differences, resized
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.documents import lookup
 from steps.runbooks.set_resources.plan import Change, pool_refusals
 from steps.runbooks.set_resources.quota import quota_refusals, read_quotas

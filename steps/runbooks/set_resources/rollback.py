@@ -6,17 +6,17 @@ from contextlib import suppress
 
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.pods import is_ready, is_terminating, name_of
-from steps.cluster.client import Kube
-from steps.cluster.config import stored
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.record import ClusterLock, read_annotation, rebuild_advice
-from steps.cluster.operator.images import pause_updates, resume_updates
-from steps.cluster.operator.resources import write_resources
-from steps.cluster.restarts.down_members import suspend_rollback, wait_for_members
-from steps.cluster.restarts.restart import RestartEvent, restart
-from steps.cluster.restarts.restart_plan import START_SECONDS, RestartOptions, server_instance
-from steps.cluster.restarts.revisions import outdated_identities, outdated_pods, update_revision
-from steps.cluster.waiting import ClusterSnapshot, read_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.config import stored
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.operator.images import pause_updates, resume_updates
+from steps.cluster.model.operator.resources import write_resources
+from steps.cluster.operations.restarts.down_members import suspend_rollback, wait_for_members
+from steps.cluster.operations.restarts.restart import RestartEvent, restart
+from steps.cluster.operations.restarts.restart_plan import START_SECONDS, RestartOptions, server_instance
+from steps.cluster.operations.restarts.revisions import outdated_identities, outdated_pods, update_revision
+from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from steps.core.log import log
 from steps.runbooks.set_resources.buffer_pool import config_with_old_pool, resize_members
 from steps.runbooks.set_resources.plan import Change

@@ -10,31 +10,31 @@ import click
 
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
-from steps.cluster import options as shared
-from steps.cluster._switching import rules as switching
-from steps.cluster._switching.rules import SwitchRules
 from steps.cluster.locks.queue import unfinished_rollback
 from steps.cluster.locks.record import SUSPENDED, ClusterLock
-from steps.cluster.login import find_login
-from steps.cluster.operator.images import resume_updates
-from steps.cluster.operator.resources import spec_fragment
-from steps.cluster.options import resubmit
-from steps.cluster.resource import Cluster
-from steps.cluster.restarts.refusals import outage_advice
-from steps.cluster.restarts.restart import reasons_not_to_restart
-from steps.cluster.restarts.restart_plan import RestartOptions
-from steps.cluster.restarts.revisions import outdated_pods, update_revision
-from steps.cluster.spec import gitops
-from steps.cluster.spec.amounts import format_amount, parse_cpu, parse_memory, parse_pool
-from steps.cluster.spec.options import MEMORY
-from steps.cluster.waiting import read_cluster
+from steps.cluster.model import options as shared
+from steps.cluster.model.operator.images import resume_updates
+from steps.cluster.model.operator.resources import spec_fragment
+from steps.cluster.model.options import resubmit
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec import gitops
+from steps.cluster.model.spec.amounts import format_amount, parse_cpu, parse_memory, parse_pool
+from steps.cluster.model.spec.options import MEMORY
+from steps.cluster.operations.restarts.refusals import outage_advice
+from steps.cluster.operations.restarts.restart import reasons_not_to_restart
+from steps.cluster.operations.restarts.restart_plan import RestartOptions
+from steps.cluster.operations.restarts.revisions import outdated_pods, update_revision
+from steps.cluster.operations.switching import rules as switching
+from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.login import find_login
+from steps.cluster.state.waiting import read_cluster
 from steps.core import advice
 from steps.core.advice import Risk
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
-from steps.core.report.text import numbered, wrapped
 from steps.core.submission import submit
+from steps.core.text import numbered, wrapped
 from steps.orchestration.frame.change import Plan
 from steps.orchestration.frame.measured import MeasuredChange
 from steps.orchestration.measured import MeasuredRun, measured_output

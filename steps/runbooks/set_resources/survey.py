@@ -7,20 +7,20 @@ from dataclasses import dataclass, replace
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
-from steps.cluster.client import Kube
-from steps.cluster.config import stored
-from steps.cluster.health.read_servers import read_server
-from steps.cluster.health.servers import Server
 from steps.cluster.health.sizes import smaller_caches
-from steps.cluster.operator.resources import server_resources, spec_resources, template_resources
-from steps.cluster.restarts.election import election_weights
-from steps.cluster.restarts.refusals import restart_refusals
-from steps.cluster.restarts.restart_plan import RestartOptions, plan, server_instance
-from steps.cluster.restarts.revisions import outdated_pods, update_revision
-from steps.cluster.spec.amounts import differences, format_amount, resized
-from steps.cluster.spec.sizing import automatic_size
-from steps.cluster.topology import server_addresses
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.model.client import Kube
+from steps.cluster.model.config import stored
+from steps.cluster.model.operator.resources import server_resources, spec_resources, template_resources
+from steps.cluster.model.spec.amounts import differences, format_amount, resized
+from steps.cluster.model.spec.sizing import automatic_size
+from steps.cluster.operations.election import election_weights
+from steps.cluster.operations.restarts.refusals import restart_refusals
+from steps.cluster.operations.restarts.restart_plan import RestartOptions, plan, server_instance
+from steps.cluster.operations.restarts.revisions import outdated_pods, update_revision
+from steps.cluster.state.facts.read_servers import read_server
+from steps.cluster.state.facts.values import Server
+from steps.cluster.state.topology import server_addresses
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.documents import lookup
 from steps.core.errors import Refused
 from steps.runbooks.set_resources.plan import Change, memory_warnings, pool_of, pool_refusals, rounded_pool

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from steps.cluster import client
-from steps.cluster._switching.pending import wait_for_group_action
-from steps.cluster.client import Kube
-from steps.cluster.events.handover import resume_events
-from steps.cluster.group_mode.revert import restore_single_primary
 from steps.cluster.locks import multi_primary
-from steps.cluster.locks._history import HistoryStore
+from steps.cluster.locks.history import HistoryStore
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.options import workflow as workflow_option
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.options import workflow as workflow_option
+from steps.cluster.operations.event_handover import resume_events
+from steps.cluster.operations.group_mode.revert import restore_single_primary
+from steps.cluster.operations.switching.pending import wait_for_group_action
 from steps.core.declare import step, target_options
 from steps.core.log import log
 

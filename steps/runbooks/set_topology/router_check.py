@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials, query, session
-from steps.cluster.client import Kube
-from steps.cluster.topology import Member, Topology
+from steps.cluster.model.client import Kube
+from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError, TimedOut
 from steps.core.log import log
 from steps.core.polling import now, poll_until

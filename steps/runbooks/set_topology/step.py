@@ -13,24 +13,32 @@ from functools import cached_property
 import click
 
 from steps.clients.kube.pods import name_of, why_not_ready
-from steps.cluster import options as shared
-from steps.cluster._switching import rules as switching
-from steps.cluster._switching.candidates import unready_members, unready_refusals
-from steps.cluster._switching.pending import wait_for_group_action
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.group_mode.plan import ACCEPTABLE, Finding, GroupInventory, Mode, findings, numbering, unaccepted
-from steps.cluster.group_mode.survey import inspect_group
-from steps.cluster.group_mode.switch import divergence_refusals, roles, to_multi, to_single
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.locks.hold import expiry_time
-from steps.cluster.restarts.soundness import DIVERGENCE
-from steps.cluster.topology import Topology, read_topology
-from steps.cluster.waiting import ClusterSnapshot, read_cluster, read_settled_cluster
+from steps.cluster.model import options as shared
+from steps.cluster.operations.group_mode.plan import (
+    ACCEPTABLE,
+    Finding,
+    GroupInventory,
+    Mode,
+    findings,
+    numbering,
+    unaccepted,
+)
+from steps.cluster.operations.group_mode.survey import inspect_group
+from steps.cluster.operations.group_mode.switch import divergence_refusals, roles, to_multi, to_single
+from steps.cluster.operations.restarts.soundness import DIVERGENCE
+from steps.cluster.operations.switching import rules as switching
+from steps.cluster.operations.switching.candidates import unready_members, unready_refusals
+from steps.cluster.operations.switching.pending import wait_for_group_action
+from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.topology import Topology, read_topology
+from steps.cluster.state.waiting import ClusterSnapshot, read_cluster, read_settled_cluster
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError
 from steps.core.parameters import OBJECT_NAME, Text
 from steps.core.parameters.spelling import duration_seconds
-from steps.core.report.text import numbered, wrapped
+from steps.core.text import numbered, wrapped
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.set_topology.router_check import write_through
 from steps.runbooks.set_topology.runbook import RUNBOOK

@@ -22,11 +22,11 @@ from steps.backups.catalog.listing import FAIL, PASS, Backup, Catalog, read_cata
 from steps.backups.status.backups import format_age
 from steps.clients.kube.pods import name_of
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.policy.backup_schedule import backup_limit, schedule_of
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, GAME_DAY_LABEL
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import BACKUPS_LABEL, GAME_DAY_LABEL
+from steps.cluster.model.policy.backup_schedule import backup_limit, schedule_of
+from steps.cluster.model.resource import Cluster
 from steps.core.advice import offer
 from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError, Temporary

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core.log import log
 
 REMOVAL_TAINTS = {"ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted", "karpenter.sh/disruption"}

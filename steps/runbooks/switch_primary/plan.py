@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from steps.cluster.restarts.election import MAX_CAUGHT_UP_QUEUE, choose_primary
-from steps.cluster.topology import Member, Topology
+from steps.cluster.operations.election import MAX_CAUGHT_UP_QUEUE, choose_primary
+from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import BadParameters, Refused
 
 RULE = "highest weight, then shortest applier queue, among the eligible members"

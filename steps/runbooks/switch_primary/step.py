@@ -12,22 +12,22 @@ import click
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import Credentials
-from steps.cluster import options as shared
-from steps.cluster._switching import rules as switching
-from steps.cluster._switching.candidates import ranked_pods, unready_members, unready_refusals
-from steps.cluster._switching.routers import wait_for_routers
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.client import Kube
-from steps.cluster.restarts.election import applier_queues, election_weights
-from steps.cluster.restarts.set_primary import move_primary, require_settled
-from steps.cluster.restarts.soundness import DIVERGENCE, switch_refusals, unsound_members
-from steps.cluster.topology import Member, read_topology
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.model import options as shared
+from steps.cluster.model.client import Kube
+from steps.cluster.operations.election import applier_queues, election_weights
+from steps.cluster.operations.restarts.set_primary import move_primary, require_settled
+from steps.cluster.operations.restarts.soundness import DIVERGENCE, switch_refusals, unsound_members
+from steps.cluster.operations.switching import rules as switching
+from steps.cluster.operations.switching.candidates import ranked_pods, unready_members, unready_refusals
+from steps.cluster.operations.switching.routers import wait_for_routers
+from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.topology import Member, read_topology
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text
-from steps.core.report.text import counted
+from steps.core.text import counted
 from steps.drills import options as drill_options
 from steps.drills.workload.measure import INTERVAL_SECONDS
 from steps.orchestration.frame.change import Plan

@@ -10,9 +10,9 @@ from steps.backups.binlogs.archive.documents import History
 from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.binlogs.lineage import compare_backup
+from steps.backups.binlogs.member_pieces import MemberPieces
 from steps.backups.binlogs.members import MemberLog, read_logs
-from steps.backups.binlogs.replay.member_pieces import MemberPieces
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.catalog.listing import FAIL, Backup, read_catalog
 from steps.backups.catalog.missing_files import has_all_files
 from steps.backups.dump_format.server_schema import Selection
@@ -20,7 +20,7 @@ from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.core.errors import StepError, Temporary
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.runbooks.undo_transaction.request import LiveCluster, Scratch
 from steps.runbooks.undo_transaction.source import Log
 

@@ -16,8 +16,8 @@ from steps.backups.binlogs.impact.analysis import Copy, analyze, analyze_with_ne
 from steps.backups.binlogs.impact.checks import MAX_SHOWN, TransactionRefused
 from steps.backups.binlogs.impact.partial import narrowed
 from steps.backups.binlogs.impact.script import Script
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.replay.channel import STATEMENT_SECONDS, replay
-from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.catalog.leases import read_lease
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import RestorePlan, read_plan
@@ -32,10 +32,10 @@ from steps.backups.scratch.cluster import stop_events
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
-from steps.cluster.work_tables import SCHEMA
+from steps.cluster.state.work_tables import SCHEMA
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log, progress
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.runbooks.undo_transaction.cascade_plan import CannotDerive, CascadePlan, plan_derivation
 from steps.runbooks.undo_transaction.cascades import Cascade, DerivedChanges
 from steps.runbooks.undo_transaction.definitions import read_definition

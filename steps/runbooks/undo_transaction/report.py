@@ -9,7 +9,7 @@ from pathlib import Path
 
 from steps.backups.binlogs.archive.documents import iso
 from steps.core.report.page import Tile, render
-from steps.core.report.text import counted
+from steps.core.text import counted
 from steps.runbooks.undo_transaction.result import Result, Verdict
 
 _STYLES = {

@@ -7,7 +7,7 @@ from datetime import datetime
 from enum import StrEnum
 
 from steps.clients.mysql.gtid import GtidSet
-from steps.core.report.text import counted
+from steps.core.text import counted
 
 SUMMARY_TABLES = 10
 Values = dict[str, str | None]

@@ -14,12 +14,12 @@ import mysql.connector
 
 from steps.clients.mysql.connection import SERVER_PORT, quoted, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
-from steps.cluster.policy import approved_plan
-from steps.cluster.work_tables import remove_leftovers
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.state.work_tables import remove_leftovers
 from steps.core import polling
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import Progress, log
-from steps.core.report.text import counted, join_names
+from steps.core.text import counted, join_names
 from steps.runbooks.undo_transaction import samples
 from steps.runbooks.undo_transaction.alterations import AddedColumns
 from steps.runbooks.undo_transaction.batches import Applier, Stopped, logged_bytes

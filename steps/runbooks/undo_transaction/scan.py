@@ -35,7 +35,7 @@ from steps.clients.mysql.binlog.rows import (
 )
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
-from steps.cluster.work_tables import SCHEMA, WORK_TABLE
+from steps.cluster.state.work_tables import SCHEMA, WORK_TABLE
 from steps.core.errors import Refused
 from steps.runbooks.undo_transaction.alterations import (
     AddedColumns,

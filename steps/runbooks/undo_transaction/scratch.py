@@ -10,13 +10,13 @@ from steps.backups.catalog.listing import Backup
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.dump_format.source import S3Source
-from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.primary import find_primary
 from steps.backups.scratch import cluster as scratch_cluster
 from steps.backups.scratch.load import provide_server, scratch_request
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import Kube
 from steps.cluster.locks import journal
+from steps.cluster.model.client import Kube
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.termination import fail_on_sigterm

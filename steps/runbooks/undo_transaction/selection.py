@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from steps.clients.mysql.name_pattern import NamePattern, suggestion
 from steps.clients.mysql.tokens import Name
-from steps.cluster.operator.names import METADATA
-from steps.cluster.work_tables import SCHEMA
+from steps.cluster.model.operator.names import METADATA
+from steps.cluster.state.work_tables import SCHEMA
 from steps.core.errors import Refused
 from steps.runbooks.undo_transaction.definitions import read_definition
 from steps.runbooks.undo_transaction.server import Server

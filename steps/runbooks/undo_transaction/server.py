@@ -11,7 +11,7 @@ from typing import Any
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, refuses_statement
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
-from steps.cluster.work_tables import SCHEMA, drop_tables, read_work_tables
+from steps.cluster.state.work_tables import SCHEMA, drop_tables, read_work_tables
 from steps.core.errors import Temporary
 
 WRITER_LOCK = "tiphys.undo"

@@ -13,7 +13,7 @@ from steps.clients.mysql.binlog.row_images import packed
 from steps.clients.mysql.binlog.rows import PARTIAL_UPDATE
 from steps.clients.mysql.connection import quoted
 from steps.clients.mysql.tokens import Name
-from steps.cluster.work_tables import SCHEMA
+from steps.cluster.state.work_tables import SCHEMA
 from steps.runbooks.undo_transaction.definitions import Column
 from steps.runbooks.undo_transaction.images import INSERT, EventWriter, Projection, bitmap
 from steps.runbooks.undo_transaction.server import Server

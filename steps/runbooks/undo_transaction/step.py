@@ -16,19 +16,19 @@ import click
 
 from steps.backups.binlogs.values import parse_gtids
 from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.cluster_set import require_writable
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import journal
 from steps.cluster.locks.hold import hold_lock, lock_refusals
-from steps.cluster.migration.record import require_no_move
-from steps.cluster.options import RunOptions, accepted_findings, finding_names, resubmit
-from steps.cluster.policy import approved_plan
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.policy.production import is_production
-from steps.cluster.resource import Cluster
-from steps.cluster.topology import read_topology
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.move_record import require_no_move
+from steps.cluster.model.options import RunOptions, accepted_findings, finding_names, resubmit
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.policy.production import is_production
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.cluster_set import require_writable
+from steps.cluster.state.topology import read_topology
 from steps.core.advice import Advice, Risk, manual, offer
 from steps.core.declare import artifact, option_field, parameter, step
 from steps.core.errors import Incomplete, Refused, Temporary

@@ -14,7 +14,7 @@ from steps.clients.mysql.binlog.row_images import packed
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_MAP, read_table_map
 from steps.clients.mysql.connection import quoted
 from steps.clients.mysql.tokens import Name
-from steps.cluster.work_tables import SCHEMA
+from steps.cluster.state.work_tables import SCHEMA
 from steps.runbooks.undo_transaction.definitions import Definition, identical
 from steps.runbooks.undo_transaction.images import DELETE, INSERT, whole_event
 from steps.runbooks.undo_transaction.server import Server

@@ -13,9 +13,9 @@ from itertools import pairwise
 
 from steps.clients.mysql.option_file import loose_settings, settings_of
 from steps.clients.mysql.tokens import tokenize
-from steps.cluster.function_calls import Call, calls_in
-from steps.cluster.version_path import Finding, Version
-from steps.core.report.text import join_names
+from steps.cluster.model.version_path import Finding, Version
+from steps.cluster.state.function_calls import Call, calls_in
+from steps.core.text import join_names
 
 REMOVED: dict[tuple[int, int], tuple[str, ...]] = {
     (8, 3): (

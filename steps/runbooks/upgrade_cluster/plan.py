@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from steps.cluster.restarts.restart_plan import outage_notice, restart_scope
-from steps.cluster.version_path import Back, Finding, Path, Version
-from steps.core.report.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
+from steps.cluster.model.version_path import Back, Finding, Path, Version
+from steps.cluster.operations.restarts.restart_plan import outage_notice, restart_scope
+from steps.core.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 
 
 @dataclass(frozen=True)

@@ -8,18 +8,19 @@ from typing import TYPE_CHECKING
 
 from steps.backups.physical.seeding.requirements import version_problems
 from steps.clients.mysql.connection import Credentials
-from steps.cluster._switching.rules import SESSION_LOSSES
-from steps.cluster.client import Kube
 from steps.cluster.locks.hold import lock_refusals
-from steps.cluster.operator import version as operator_version
-from steps.cluster.operator.images import ROUTER_CONTAINER, STRATEGY_ANNOTATION, tags, template_tag
-from steps.cluster.options import accepted_findings
-from steps.cluster.restarts.election import election_weights
-from steps.cluster.restarts.refusals import restart_refusals
-from steps.cluster.restarts.restart import reasons_not_to_restart
-from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, restart_order
-from steps.cluster.version_path import Version, lowest, parse, upgrade_path
-from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator import version as operator_version
+from steps.cluster.model.operator.images import ROUTER_CONTAINER, STRATEGY_ANNOTATION, tags, template_tag
+from steps.cluster.model.operator.server_container import SERVER_CONTAINER
+from steps.cluster.model.options import accepted_findings
+from steps.cluster.model.version_path import Version, lowest, parse, upgrade_path
+from steps.cluster.operations.election import election_weights
+from steps.cluster.operations.restarts.refusals import restart_refusals
+from steps.cluster.operations.restarts.restart import reasons_not_to_restart
+from steps.cluster.operations.restarts.restart_plan import restart_order
+from steps.cluster.operations.switching.rules import SESSION_LOSSES
+from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import BadParameters, StepError
 from steps.core.parameters.spelling import duration_seconds
 from steps.orchestration.frame.measured import NO_ROUTER

@@ -10,12 +10,12 @@ from mysql.connector import errorcode
 
 from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading.missing import MissingObject
-from steps.backups.loading.primary import find_primary
-from steps.cluster.client import Kube
-from steps.cluster.version_path import Finding, Version
+from steps.backups.restoring.primary import find_primary
+from steps.cluster.model.client import Kube
+from steps.cluster.model.version_path import Finding, Version
 from steps.core.errors import StepError
 from steps.core.log import log
-from steps.core.report.text import counted
+from steps.core.text import counted
 from steps.migration.rehearsal import dump_definitions, imitate_cluster, load_definitions, scratch_server
 from steps.migration.source import Schemas, SourceServer, repeat_after_ddl
 from steps.runbooks.upgrade_cluster.plan import Plan

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from steps.cluster.resource import Cluster
-from steps.cluster.spec import gitops
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec import gitops
 from steps.core.errors import StepError
 
 

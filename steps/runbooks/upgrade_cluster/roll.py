@@ -9,14 +9,14 @@ from dataclasses import dataclass, field
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.cluster.client import Kube
-from steps.cluster.operator.images import ROUTER_CONTAINER, pause_updates, unrecoverable, updates_paused
-from steps.cluster.operator.names import router_deployment
-from steps.cluster.operator.registered import ROUTER_VERSIONS_SQL
-from steps.cluster.restarts.restart import RestartEvent, restart
-from steps.cluster.restarts.restart_plan import RestartOptions
-from steps.cluster.version_path import Version
-from steps.cluster.waiting import ClusterSnapshot, read_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.images import ROUTER_CONTAINER, pause_updates, unrecoverable, updates_paused
+from steps.cluster.model.operator.names import router_deployment
+from steps.cluster.model.operator.registered import ROUTER_VERSIONS_SQL
+from steps.cluster.model.version_path import Version
+from steps.cluster.operations.restarts.restart import RestartEvent, restart
+from steps.cluster.operations.restarts.restart_plan import RestartOptions
+from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from steps.core.errors import Refused, StepError, VerdictAborted
 from steps.core.log import log
 from steps.runbooks.upgrade_cluster.revert import require_version

@@ -14,18 +14,19 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.cluster_lock import ClusterLock, read_annotation
 from steps.cluster.locks.record import rebuild_advice
-from steps.cluster.operator.images import ROUTER_CONTAINER, has_run, resume_updates, tag, template_tag
-from steps.cluster.operator.names import router_deployment
-from steps.cluster.restarts.down_members import suspend_rollback, wait_for_members
-from steps.cluster.restarts.restart import restart
-from steps.cluster.restarts.restart_plan import SERVER_CONTAINER, SPARED, Method, RestartOptions, server_instance
-from steps.cluster.restarts.revisions import REVISION_LABEL
-from steps.cluster.version_path import Back
-from steps.cluster.waiting import ClusterSnapshot, read_cluster, wait_until
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.operator.images import ROUTER_CONTAINER, has_run, resume_updates, tag, template_tag
+from steps.cluster.model.operator.names import router_deployment
+from steps.cluster.model.operator.server_container import SERVER_CONTAINER
+from steps.cluster.model.version_path import Back
+from steps.cluster.operations.restarts.down_members import suspend_rollback, wait_for_members
+from steps.cluster.operations.restarts.restart import restart
+from steps.cluster.operations.restarts.restart_plan import SPARED, Method, RestartOptions, server_instance
+from steps.cluster.operations.restarts.revisions import REVISION_LABEL
+from steps.cluster.state.waiting import ClusterSnapshot, read_cluster, wait_until
 from steps.core.errors import Refused, StepError, Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import now, poll

@@ -14,36 +14,31 @@ import click
 
 from steps.backups.status.backups import catalog_or_error
 from steps.clients.kube.pods import name_of
-from steps.cluster import client
-from steps.cluster import options as shared
-from steps.cluster._switching import rules as switching
-from steps.cluster._switching.review import SwitchReview, review_switch
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.hold import interrupted_run
-from steps.cluster.operator.images import resume_updates, tags
-from steps.cluster.options import resubmit
-from steps.cluster.policy import approved_plan, protection
-from steps.cluster.resource import Cluster
-from steps.cluster.restarts.restart_plan import (
-    SERVER_CONTAINER,
-    SPARED,
-    RestartOptions,
-    server_instance,
-    too_few_servers,
-)
-from steps.cluster.spec import gitops
-from steps.cluster.spec.innodbcluster import VERSION, release_of
-from steps.cluster.version_path import Version
-from steps.cluster.waiting import ClusterSnapshot, read_cluster
+from steps.cluster.model import client
+from steps.cluster.model import options as shared
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.operator.images import resume_updates, tags
+from steps.cluster.model.operator.server_container import SERVER_CONTAINER
+from steps.cluster.model.options import resubmit
+from steps.cluster.model.policy import approved_plan, protection
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec import gitops
+from steps.cluster.model.spec.innodbcluster import VERSION, release_of
+from steps.cluster.model.version_path import Version
+from steps.cluster.operations.restarts.restart_plan import SPARED, RestartOptions, server_instance, too_few_servers
+from steps.cluster.operations.switching import rules as switching
+from steps.cluster.operations.switching.review import SwitchReview, review_switch
+from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from steps.core.advice import Advice, Risk, offer_only
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
-from steps.core.report.text import wrapped
 from steps.core.termination import fail_on_sigterm
+from steps.core.text import wrapped
 from steps.orchestration.frame import change as frame
 from steps.orchestration.frame.measured import MeasuredChange
 from steps.orchestration.measured import measured_output

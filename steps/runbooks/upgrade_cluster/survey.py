@@ -7,13 +7,13 @@ from collections.abc import Mapping
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.option_file import same_value, settings_of
-from steps.cluster.client import Kube
-from steps.cluster.function_calls import read_programs
-from steps.cluster.operator import names
-from steps.cluster.operator.names import SYSTEM_SCHEMAS
-from steps.cluster.resource import Cluster
-from steps.cluster.topology import Topology
-from steps.cluster.version_path import Version, parse
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator import names
+from steps.cluster.model.operator.names import SYSTEM_SCHEMAS
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.version_path import Version, parse
+from steps.cluster.state.function_calls import read_programs
+from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError
 from steps.runbooks.upgrade_cluster.compatibility import Inventory
 

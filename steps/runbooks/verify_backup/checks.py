@@ -7,25 +7,25 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from steps.backups.catalog.leases import read_lease
-from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.comparison.definitions import compare_definitions
 from steps.backups.comparison.inventory import compare_accounts
 from steps.backups.dump_format.ddl_reader import create_table
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import S3Source, Source, read_all
 from steps.backups.dump_format.stored_columns import zoned_columns
-from steps.backups.loading.load import release_of
-from steps.backups.loading.primary import wait_for_primary
 from steps.backups.loading.rows import Target
 from steps.backups.loading.strict_mode import definitions_of, lenient_tables
+from steps.backups.restoring.load import release_of
+from steps.backups.restoring.primary import wait_for_primary
 from steps.backups.scratch.records import CHECKS, DataResult, VerificationRequest, load_record, now
 from steps.clients.mysql.connection import query
-from steps.cluster import client
-from steps.cluster.credentials import root_credentials
+from steps.cluster.model import client
+from steps.cluster.model.credentials import root_credentials
 from steps.core.declare import artifact, step
 from steps.core.log import log
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.runbooks.verify_backup.content import compare_names, compare_tables
 from steps.runbooks.verify_backup.handover import namespace_option, request_file, save_record
 from steps.runbooks.verify_backup.physical import check_clone

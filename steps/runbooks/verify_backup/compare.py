@@ -19,8 +19,8 @@ from steps.backups.comparison.differences import compare_inventories, describe_r
 from steps.backups.comparison.inventory import ObjectName, TableVersion, read_inventory
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
-from steps.backups.loading.load import release_of
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import release_of
 from steps.backups.scratch.records import Comparison, Difference
 from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.clients.mysql.gtid import GtidSet
@@ -28,7 +28,7 @@ from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.polling import now, poll
 from steps.core.rate_limit import RateLimiter
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.runbooks.verify_backup.content import READ_TIMEOUT_SECONDS
 from steps.runbooks.verify_backup.source import SourceSnapshot, choose_server, read_source, wait_until_applied
 

@@ -8,7 +8,7 @@ from typing import Literal
 from steps.backups.scratch.records import Comparison, ReplayResult, VerificationRequest
 from steps.core.report.junit import Suite
 from steps.core.report.page import Tile
-from steps.core.report.text import counted, join_names
+from steps.core.text import counted, join_names
 
 Status = Literal["equal", "different", "partial", "not-run", "not-requested"]
 

@@ -8,10 +8,10 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
-from steps.backups.catalog.manifest import File, Manifest
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.ddl_reader import create_table
 from steps.backups.dump_format.histograms import read_histograms
+from steps.backups.dump_format.manifest import File, Manifest
 from steps.backups.dump_format.metadata import RestorePlan, TablePlan
 from steps.backups.dump_format.reread import reread_chunk, reread_types
 from steps.backups.dump_format.row_reader import SESSION_SQL
@@ -24,7 +24,7 @@ from steps.backups.scratch.records import ObjectCounts, TableResult
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, quoted, session, translate_error
 from steps.core.errors import StepError, Temporary
 from steps.core.log import Progress, log
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.core.threads import share_work
 
 READ_TIMEOUT_SECONDS = 4 * 3600.0

@@ -11,9 +11,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from steps.backups.catalog.leases import read_lease
-from steps.backups.catalog.manifest import MANIFEST, BaseReference, File, Manifest
 from steps.backups.catalog.verifications import record_damage
-from steps.backups.dump_format.layout import InvalidDump, backup_prefix
+from steps.backups.documents import InvalidDump
+from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST, BaseReference, File, Manifest
 from steps.backups.scratch.records import (
     OBJECTS,
     Damage,

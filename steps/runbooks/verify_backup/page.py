@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from steps.backups.catalog.manifest import MANIFEST
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.scratch.records import ReplayResult, TableResult
 from steps.core.report import page
 from steps.core.report.junit import Suite
 from steps.core.report.page import Tile
-from steps.core.report.text import counted, format_bytes, format_duration
 from steps.core.report.verdict import MARKS, Outcome
+from steps.core.text import counted, format_bytes, format_duration
 from steps.runbooks.verify_backup.comparison_report import (
     NOT_COMPARED,
     add_comparison_cases,

@@ -17,19 +17,19 @@ from steps.backups.binlogs.lineage import why_not_following
 from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import Backup, finished_backups
-from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.layout import backup_prefix
-from steps.backups.loading.primary import wait_for_primary
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding.baseline import as_cloned, read_baseline
+from steps.backups.restoring.primary import wait_for_primary
 from steps.backups.scratch.records import REPLAY, ReplayResult, VerificationRequest, load_record
 from steps.backups.scratch.recovery import ScratchRecovery
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.topology import server_addresses
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.topology import server_addresses
 from steps.core.declare import artifact, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log

@@ -28,7 +28,7 @@ from steps.backups.scratch.records import (
     parse_record,
 )
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
+from steps.cluster.model import client
 from steps.core.advice import manual, offer
 from steps.core.declare import artifact, option, parameter, step
 from steps.core.log import log

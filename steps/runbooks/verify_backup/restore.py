@@ -14,7 +14,7 @@ from steps.backups.scratch.records import (
     load_record,
     now,
 )
-from steps.cluster import client
+from steps.cluster.model import client
 from steps.core.declare import artifact, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log

@@ -14,7 +14,7 @@ from steps.backups.dumping.source_member import choose_source
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import wait_for_gtids
-from steps.cluster.topology import QUEUES_SQL, Member, majority_topology, read_views
+from steps.cluster.state.topology import QUEUES_SQL, Member, majority_topology, read_views
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.rate_limit import RateLimiter

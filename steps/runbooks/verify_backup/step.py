@@ -18,18 +18,18 @@ import click
 from steps.backups.binlogs.archive.documents import FOLDER
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import find_backup
-from steps.backups.catalog.manifest import FORMAT, MANIFEST, Manifest, is_physical_manifest
-from steps.backups.dump_format.layout import InvalidDump, loads
+from steps.backups.documents import InvalidDump, loads
+from steps.backups.dump_format.manifest import FORMAT, MANIFEST, Manifest, is_physical_manifest
 from steps.backups.encryption import Cipher, DecryptionError, Keyring
 from steps.backups.mirror.location import Location, LocationOptions
 from steps.backups.scratch.cluster import scratch_name
 from steps.backups.scratch.records import ORDER, UserQuery, VerificationRequest, now, seconds_between
 from steps.backups.scratch.spec import stored_spec
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.policy.declared import with_declared
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.model.policy.declared import with_declared
 from steps.core.declare import TargetOptions, artifact, option_field, parameter, step
 from steps.core.errors import BadParameters
 from steps.core.log import log

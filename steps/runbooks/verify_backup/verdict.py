@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from steps.backups.catalog.manifest import MANIFEST
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.scratch.records import (
     Damage,
     DataResult,
@@ -25,8 +25,8 @@ from steps.backups.scratch.records import (
     VerificationRequest,
     seconds_between,
 )
-from steps.core.report.text import format_bytes, format_duration, join_names
 from steps.core.report.verdict import Outcome
+from steps.core.text import format_bytes, format_duration, join_names
 from steps.runbooks.verify_backup.comparison_report import (
     ComparisonSummary,
     describe_recovery,

@@ -11,14 +11,14 @@ from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.archive.piece_file import open_piece
 from steps.backups.binlogs.lineage import HistoryForked
 from steps.backups.binlogs.members import read_logs
-from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
+from steps.backups.binlogs.recovery_plan import RecoveryTarget, plan_recovery
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster.operator.accounts import account_for
+from steps.cluster.state.operator.accounts import account_for
 from steps.runbooks.archive_binlogs.account import create_account
 from steps.runbooks.archive_binlogs.archiver import Archiver
 from steps.runbooks.archive_binlogs.history import end_history, history_of, open_history

@@ -1,6 +1,6 @@
 """Plans recoveries from an incomplete copy of a bucket, and follows the command that an error suggests."""
 
-from steps.backups.binlogs.replay.plan import RecoveryTarget
+from steps.backups.binlogs.recovery_plan import RecoveryTarget
 from steps.backups.recovery.target import find_plan, parse_target
 from tests.help.advice import parse_command
 

@@ -5,9 +5,9 @@ import os
 from steps.backups.binlogs.archive.history_choice import target_span
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.archive.prefetch import open_pieces
-from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
+from steps.backups.binlogs.recovery_plan import RecoveryTarget, plan_recovery
 from steps.backups.catalog.listing import finished_backups
-from steps.backups.catalog.manifest import Manifest
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.encryption import Keyring
 from steps.backups.pruning.binlogs import prune_binlogs
 from steps.backups.pruning.removal import remove

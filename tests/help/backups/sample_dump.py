@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 import zstandard
 
-from steps.backups.catalog.manifest import File, Manifest
 from steps.backups.dump_format import layout
+from steps.backups.dump_format.manifest import File, Manifest
 from steps.backups.dump_format.source import FolderSource, Stream
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query

@@ -6,7 +6,7 @@ from typing import Any
 
 from steps.backups.scratch.cluster import scratch_name
 from steps.backups.scratch.records import VerificationRequest
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 
 NAMESPACE = "tiphys"
 

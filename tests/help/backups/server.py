@@ -21,7 +21,7 @@ from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import abort_upload, list_uploads
 from steps.clients.s3.settings import Settings
-from steps.cluster.topology import Member, Topology
+from steps.cluster.state.topology import Member, Topology
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT, SETTINGS, Server, as_new, free_ports
 from tests.help.waiting import eventually

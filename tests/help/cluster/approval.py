@@ -1,6 +1,6 @@
 """Passes a step's request for approval to later steps, as the template does."""
 
-from steps.cluster.policy import approved_plan
+from steps.cluster.model.policy import approved_plan
 
 
 def approve(monkeypatch, folder, ask):

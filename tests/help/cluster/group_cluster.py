@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import close, query
-from steps.cluster.client import CLUSTER_LABEL, Kube
+from steps.cluster.model.client import CLUSTER_LABEL, Kube
 from tests.help.drills.journal import make_book
 from tests.help.local.apiserver import ApiServer, object_of
 from tests.help.local.platform import own_subnet

@@ -7,8 +7,8 @@ import time
 from typing import Any
 
 from steps.clients.mysql.connection import close, connect, query
-from steps.cluster.client import Kube
-from steps.cluster.topology import read_topology
+from steps.cluster.model.client import Kube
+from steps.cluster.state.topology import read_topology
 from tests.help.drills.journal import make_book
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import FORGET, REGISTER, ROOT, Server

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from steps.cluster.health.facts import Facts, Queues, Route
-from steps.cluster.topology import Member, Topology
+from steps.cluster.state.facts.values import Facts, Queues, Route
+from steps.cluster.state.topology import Member, Topology
 
 
 def topology(*states: str, expected: int | None = None, version: str = "9.7.4") -> Topology:

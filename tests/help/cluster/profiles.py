@@ -2,7 +2,7 @@
 
 import yaml
 
-from steps.cluster.spec.profiles import PROFILES
+from steps.cluster.model.spec.profiles import PROFILES
 
 
 def set_profiles(kube, **profiles):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from steps.cluster.topology import Member, Topology
+from steps.cluster.state.topology import Member, Topology
 
 
 def topology(*states: str, primary: int = 0, quorum: bool = True) -> Topology:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from steps.cluster.topology import Member, Topology
-from steps.drills.guards import DrillFacts
+from steps.cluster.state.topology import Member, Topology
+from steps.drills.facts import DrillFacts
 
 
 def topology(servers: int = 3, online: int | None = None) -> Topology:

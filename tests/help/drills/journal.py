@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from steps.cluster.client import Kube
 from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
+from steps.cluster.model.client import Kube
 
 
 def make_book(kube: Kube) -> None:

@@ -4,7 +4,7 @@ from dataclasses import replace
 from functools import cache
 from typing import Any
 
-from steps.cluster.topology import Member, View
+from steps.cluster.state.topology import Member, View
 from steps.drills.faults.evidence import Proof, Target
 from steps.drills.faults.samples import MemberSample, PodSample
 from steps.drills.measurement import Measurement

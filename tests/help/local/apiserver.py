@@ -22,7 +22,7 @@ from typing import Any
 
 import pytest
 
-from steps.cluster import client
+from steps.cluster.model import client
 from tests.help.local.platform import free_network
 from tests.help.waiting import eventually
 from tiphys.local.apiserver.__main__ import serve

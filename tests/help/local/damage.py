@@ -10,8 +10,8 @@ from pathlib import Path
 
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
 from tests.help.waiting import eventually
 
 DICTIONARY = "mysql.ibd"

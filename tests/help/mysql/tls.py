@@ -11,9 +11,9 @@ import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, query, session
 from steps.clients.mysql.tls import VARIABLE
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.spec import scratch_tls
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.spec import scratch_tls
 from tests.help.cluster.group_cluster import make_pod
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import ROOT, Server

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from steps.cluster.policy import approved_plan, protection
-from steps.cluster.policy.declaration import PROTECTED
+from steps.cluster.model.policy import approved_plan, protection
+from steps.cluster.model.policy.declaration import PROTECTED
 
 
 @pytest.fixture

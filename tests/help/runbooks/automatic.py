@@ -1,6 +1,6 @@
 """Makes a step believe that auto-repair has started its run."""
 
-from steps.cluster.policy.auto_repair import AUTO_REPAIR, RUNBOOKS
+from steps.cluster.model.policy.auto_repair import AUTO_REPAIR, RUNBOOKS
 from steps.orchestration.manifest import run_manifest
 
 

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from steps.cluster.topology import Member, View
+from steps.cluster.state.topology import Member, View
 from steps.runbooks.incident_report.evidence import Evidence, MemberState, container_runs
 from tests.help import PROJECT
 

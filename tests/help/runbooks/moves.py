@@ -11,12 +11,13 @@ import pytest
 
 from steps.backups.loading.write_set_history import HISTORY
 from steps.clients.mysql.connection import session
-from steps.cluster.client import Kube
+from steps.cluster.health.move import check_move
 from steps.cluster.locks import cluster_lock
-from steps.cluster.migration.record import last_move, store
-from steps.cluster.migration.status import CHANNEL, check_move
-from steps.cluster.restores.recovery import remove_channel
-from steps.cluster.waiting import read_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.move_record import last_move, store
+from steps.cluster.state.move_channel import CHANNEL
+from steps.cluster.state.restores.recovery import remove_channel
+from steps.cluster.state.waiting import read_cluster
 from steps.core import advice
 from steps.core.errors import StepError
 from steps.core.registry import steps_of

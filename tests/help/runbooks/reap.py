@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.model.client import Kube
 from steps.runbooks.reap.step import reap
 from tests.help.drills.journal import make_book
 from tests.help.local.apiserver import ApiServer

@@ -2,8 +2,8 @@
 
 import pytest
 
-from steps.cluster.config.stored import EXTRA_KEY
-from steps.cluster.restarts.revisions import REVISION_LABEL
+from steps.cluster.model.config.stored import EXTRA_KEY
+from steps.cluster.operations.restarts.revisions import REVISION_LABEL
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.releases import INSTALLED, PREVIOUS
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import CLUSTER_LABEL
+from steps.cluster.model.client import CLUSTER_LABEL
 from steps.runbooks.restore.step import restore
 from tests.help.backups.binlogs import sql
 from tests.help.local.apiserver import object_of

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
-from steps.cluster.operator.images import STRATEGY_ANNOTATION, tags, template_tag
-from steps.cluster.restarts import restart
-from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
-from steps.cluster.topology import read_topology
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.images import STRATEGY_ANNOTATION, tags, template_tag
+from steps.cluster.model.operator.server_container import SERVER_CONTAINER
+from steps.cluster.operations.restarts import restart
+from steps.cluster.state.topology import read_topology
 from steps.runbooks.upgrade_cluster.step import UpgradeClusterOutputs, upgrade_cluster
 from tests.help.cluster.group_kubelet import Kubelet
 from tests.help.local.apiserver import object_of

@@ -10,7 +10,7 @@ from zlib import crc32
 from steps.backups.binlogs.archive.documents import History, Piece, Status
 from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.binlogs.archive.piece_file import PieceWriter
-from steps.backups.catalog.manifest import File, Manifest
+from steps.backups.dump_format.manifest import File, Manifest
 from steps.clients.mysql.binlog.events import FORMAT_DESCRIPTION, GTID, HEADER, Event, Transaction
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.core.timestamps import EPOCH

@@ -6,8 +6,8 @@ from datetime import UTC, datetime, timedelta
 from botocore.exceptions import ClientError
 
 from steps.backups.catalog.listing import read_catalog
-from steps.backups.catalog.manifest import File, Manifest
 from steps.backups.catalog.retention import RetentionRules
+from steps.backups.dump_format.manifest import File, Manifest
 from steps.backups.pruning.binlogs import prune_binlogs
 from steps.backups.pruning.ownership import Ownership
 from steps.backups.pruning.removal import apply, finish_removals

@@ -9,10 +9,10 @@ from typing import Any
 
 from steps.clients.kube.pods import is_ready, name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock
-from steps.cluster.topology import Topology, read_topology
-from steps.cluster.waiting import read_cluster
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.topology import Topology, read_topology
+from steps.cluster.state.waiting import read_cluster
 from steps.core.polling import poll
 from tests.help.scenarios.platform_run import Platform
 

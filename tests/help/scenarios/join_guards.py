@@ -7,11 +7,11 @@ label `on` relies on the guard's events alone, and one without the label gets a 
 import threading
 from contextlib import ExitStack, contextmanager, suppress
 
-from steps.backups.loading.stored_request import ANNOTATION as RESTORE_ANNOTATION
-from steps.cluster.join_guard import guarding_joins
-from steps.cluster.join_guard_event import reconcile_guard_events
+from steps.backups.restoring.stored_request import ANNOTATION as RESTORE_ANNOTATION
 from steps.cluster.locks.record import read_annotation
-from steps.cluster.policy.declaration import JOIN_GUARD
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.operations.join_guard import guarding_joins
+from steps.cluster.operations.join_guard_event import reconcile_guard_events
 from steps.core.errors import StepError
 
 

@@ -21,8 +21,8 @@ from kubernetes import config
 from kubernetes.client.configuration import Configuration
 
 from steps.clients.kube.connection import Connection
-from steps.cluster.client import Kube
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from steps.core import advice
 from tests.help.local.platform import free_network, free_port
 from tests.help.programs.needed_programs import require

@@ -15,12 +15,12 @@ import pytest
 from steps.clients.kube.pods import backoff_reason, is_terminating
 from steps.clients.kube.quantities import amount
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.join_guard import guarding_joins
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.waiting_rollback import waiting
-from steps.cluster.operator.resources import spec_fragment
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.operator.resources import spec_fragment
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
+from steps.cluster.operations.join_guard import guarding_joins
 from steps.core.documents import lookup
 from steps.core.errors import Temporary
 from tests.help.scenarios.cluster_health import lock_of, topology, wait_until_healthy

@@ -14,7 +14,7 @@ from typing import NamedTuple
 import mysql.connector
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
-from steps.cluster.credentials import root_credentials
+from steps.cluster.model.credentials import root_credentials
 from steps.core.errors import StepError
 from tests.help.scenarios.platform_run import wait_for
 

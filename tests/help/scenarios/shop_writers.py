@@ -12,10 +12,10 @@ import pytest
 
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.divergence import compare_members
-from steps.cluster.restores.recovery import has_channel
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.state.divergence import compare_members
+from steps.cluster.state.restores.recovery import has_channel
 from steps.core.errors import StepError
 from tests.help.scenarios.cluster_health import topology, wait_until_healthy
 from tests.help.waiting import eventually

@@ -12,12 +12,11 @@ from mysql.connector import errorcode
 
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import is_over, suspended_nodes
+from steps.clients.kube.workflows import arguments_of, is_over, suspended_nodes, template_of
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, query
-from steps.cluster._standby.status import status_of
-from steps.cluster.login import find_login
+from steps.cluster.state.follower import status_of
+from steps.cluster.state.login import find_login
 from steps.core.errors import StepError
-from steps.orchestration.manifest import arguments_of, template_of
 from tests.help.application.clients import Application
 from tests.help.application.connection import execute
 from tests.help.application.schema import SCHEMA, install_statements

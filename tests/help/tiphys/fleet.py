@@ -6,9 +6,9 @@ from datetime import UTC, datetime, timedelta
 
 from steps.backups.binlogs.archive.documents import History, Piece, Status
 from steps.backups.binlogs.archive.layout import Archive
-from steps.backups.catalog.manifest import Manifest
+from steps.backups.dump_format.manifest import Manifest
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.runbooks.game_day.history import folder, sortable_time
 
 HOURLY = {"workflows.argoproj.io/cron-workflow": "check-all-clusters"}

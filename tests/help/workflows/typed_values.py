@@ -10,8 +10,8 @@ from eventsources.triggerable import Runbook
 from sensors.runbooks import sensor
 from steps.cli import main
 from steps.core.parameters import as_text, describe
+from tiphys.argo.arguments import errors_by_rules
 from tiphys.local.events.triggers import EventRefused, trigger_workflows
-from tiphys.runs.arguments import errors_by_rules
 
 
 def option(where: str) -> Any:

@@ -12,7 +12,7 @@ import pytest
 
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, query, session
-from steps.cluster.operator.accounts import account_for
+from steps.cluster.state.operator.accounts import account_for
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from steps.runbooks.rotate_credentials.secret import ACCOUNTS, read_secret
 from tests.help.mysql.login_loop import accepts, login_loop

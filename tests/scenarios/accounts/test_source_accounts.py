@@ -7,9 +7,9 @@ import pytest
 
 from steps.backups.physical.seeding.recipient import accepts
 from steps.clients.mysql.connection import Credentials, query
-from steps.cluster.credentials import root_credentials
-from steps.cluster.primary import primary_session
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.state.primary import primary_session
 from tests.help.mysql.releases import INSTALLED
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import wait_for

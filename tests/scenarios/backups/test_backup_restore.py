@@ -10,11 +10,11 @@ from typing import Any
 
 import pytest
 
-from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
-from steps.cluster.credentials import root_credentials
+from steps.cluster.model.credentials import root_credentials
 from tests.help.scenarios.cluster_health import topology, wait_until_healthy
 from tests.help.scenarios.platform_run import Platform, kill_server
 from tests.help.scenarios.run_steps import step_of

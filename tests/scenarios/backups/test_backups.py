@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from steps.backups.loading.gtids import MAX_TRANSACTIONS, intervals
-from steps.backups.loading.primary import wait_for_primary
+from steps.backups.restoring.primary import wait_for_primary
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.credentials import root_credentials
-from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.runbooks.load_sample_data.data import TABLES
 from tests.help.application.clients import ALL_HABITS, BLOCKED_SECONDARIES, Habit
 from tests.help.scenarios.busy_cluster import application_on, wait_for_writes, writes_in_dump

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.topology import read_topology
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.topology import read_topology
 from tests.help.scenarios.platform_run import Platform
 
 pytestmark = pytest.mark.soak

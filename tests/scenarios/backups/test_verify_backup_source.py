@@ -5,7 +5,7 @@ import json
 import pytest
 
 from steps.clients.mysql.connection import query
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
+from steps.cluster.model.labels import BACKUPS_LABEL
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.shop_writers import connect
 from tests.help.scenarios.shop_writers import shop as shop  # Imported as a pytest fixture.

@@ -9,10 +9,10 @@ import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.operator.old_server import OldServer
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.operations.creation.old_server import OldServer
 from tests.help.mysql.releases import INSTALLED
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import Platform, wait_for

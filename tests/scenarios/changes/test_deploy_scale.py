@@ -11,9 +11,9 @@ import pytest
 
 from steps.clients.kube.pods import is_ready
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
-from steps.cluster.client import CLUSTER_LABEL
-from steps.cluster.credentials import root_credentials
 from steps.cluster.health.storage import DISK_HIGH
+from steps.cluster.model.client import CLUSTER_LABEL
+from steps.cluster.model.credentials import root_credentials
 from steps.core.errors import StepError
 from tests.help.programs.needed_programs import require
 from tests.help.scenarios.cluster_health import topology, wait_until_healthy

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
+from steps.cluster.model.credentials import root_credentials
 from tests.help.scenarios.platform_run import Platform, older_version, wait_for
 from tiphys.local.mysql.packages import find
 

@@ -8,9 +8,9 @@ import pytest
 
 from steps.clients.kube.pods import is_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.topology import Topology
-from steps.cluster.waiting import ClusterSnapshot, read_cluster
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.topology import Topology
+from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from tests.help.scenarios.cluster_health import ledgers, lock_of, topology, wait_until_healthy
 from tests.help.scenarios.operator_changes import Changes
 from tests.help.scenarios.platform_run import Platform, kill_server, wait_for

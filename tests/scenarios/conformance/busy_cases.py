@@ -7,12 +7,12 @@ import json
 import secrets
 from functools import partial
 
-from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.dump_format.source import S3Source, read_all
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query
-from steps.cluster.policy.declaration import JOIN_GUARD
+from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.core.runbook import declarations
 from tests.help.application.clients import BLOCKED_SECONDARIES, Application
 from tests.help.application.schema import SCHEMA, install_statements

@@ -6,8 +6,8 @@ from collections import Counter
 from contextlib import ExitStack, contextmanager
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.topology import server_addresses
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.topology import server_addresses
 from steps.core.errors import Refused, StepError
 from tests.help.application.history import Period
 from tests.help.application.schema import USER

@@ -12,10 +12,10 @@ import mysql.connector
 
 from steps.clients.kube.pods import is_ready, is_terminating, name_of
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock, journal
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
-from steps.cluster.topology import server_addresses
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
+from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError
 from steps.core.polling import poll
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL

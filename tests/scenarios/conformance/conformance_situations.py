@@ -10,8 +10,8 @@ from steps.backups.binlogs.archive.layout import archives_of
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster.operator.names import data_claim
-from steps.cluster.operator.resources import server_resources
+from steps.cluster.model.operator.names import data_claim
+from steps.cluster.model.operator.resources import server_resources
 from steps.orchestration.standby.records import new_standby_id
 from tests.help.local.apiserver import object_of
 from tests.help.local.damage import crash

@@ -9,12 +9,12 @@ import shutil
 import time
 
 from steps.backups.dump_format.metadata import read_plan
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.backups.physical.stored import PhysicalBackup
 from steps.backups.physical.unpack import unpack
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
+from steps.cluster.model.credentials import root_credentials
 from steps.core.errors import StepError
 from tests.help.backups.server import QUICK
 from tests.help.mysql.group import ROOT, SETTINGS, Server, free_ports

@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.topology import server_addresses
+from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError
 from tests.help.scenarios.platform_run import FINAL_PHASES, Finished
 

@@ -8,12 +8,12 @@ from typing import get_args
 
 import pytest
 
+from steps.clients.kube.workflows import arguments_of
 from steps.clients.s3.settings import CONFIG_MAP
 from steps.cluster.locks import cluster_lock
-from steps.cluster.policy.declaration import PROTECTED
+from steps.cluster.model.policy.declaration import PROTECTED
 from steps.core.errors import Refused
 from steps.core.runbook import Change, Disruption, declarations, lock_owner
-from steps.orchestration.manifest import arguments_of
 from tests.help.scenarios.platform_run import wait_for
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS, WORK_TABLES
 from tests.scenarios.conformance.conformance_situations import SITUATIONS, Situation

@@ -9,7 +9,7 @@ import os
 
 import pytest
 
-from steps.cluster.policy.declaration import JOIN_GUARD
+from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.core.runbook import declarations
 from tests.help.workflows.rendered_templates import built
 from tests.scenarios.conformance.busy_cases import (

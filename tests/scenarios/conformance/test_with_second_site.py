@@ -9,9 +9,9 @@ from contextlib import ExitStack
 import pytest
 
 from steps.backups.mirror.status import read_statuses
-from steps.cluster.join_guard import OTHER_EVENTS
-from steps.cluster.policy._mirror import MIRROR_ANNOTATION
-from steps.cluster.policy.declaration import JOIN_GUARD
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.model.policy.mirror import MIRROR_ANNOTATION
+from steps.cluster.state.join_guard import OTHER_EVENTS
 from steps.core.runbook import declarations
 from tests.help.mysql.server_state import differences
 from tests.help.s3.second_bucket import local_second_bucket

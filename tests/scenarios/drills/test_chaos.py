@@ -14,8 +14,8 @@ import pytest
 from steps.clients.kube import cordon
 from steps.clients.kube.pods import is_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.model.credentials import root_credentials
 from tests.help import PROJECT
 from tests.help.scenarios.cluster_health import topology, wait_until_healthy
 from tests.help.scenarios.platform_run import Platform, wait_for

@@ -17,7 +17,7 @@ import pytest
 import yaml
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
+from steps.cluster.model.credentials import root_credentials
 from tests.help import PROJECT
 from tests.help.scenarios.cluster_health import ledgers, lock_of, topology, wait_until_healthy
 from tests.help.scenarios.operator_changes import Changes

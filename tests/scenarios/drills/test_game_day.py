@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from steps.cluster.topology import read_topology
+from steps.cluster.state.topology import read_topology
 from tests.help.scenarios.platform_run import Platform
 from tests.help.scenarios.run_steps import step_phases
 

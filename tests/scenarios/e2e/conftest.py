@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from steps.cluster.policy.declaration import JOIN_GUARD
+from steps.cluster.model.policy.declaration import JOIN_GUARD
 from tests.help.e2e.evidence import save_evidence
 from tests.help.e2e.kubernetes_platform import own_namespace
 from tests.help.e2e.options import options_of

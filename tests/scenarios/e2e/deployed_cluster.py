@@ -1,7 +1,7 @@
 """A cluster that `deploy-cluster` creates, as a user would."""
 
-from steps.cluster.operator.resources import spec_fragment
-from steps.cluster.spec.innodbcluster import my_cnf
+from steps.cluster.model.operator.resources import spec_fragment
+from steps.cluster.model.spec.innodbcluster import my_cnf
 from tests.help.cluster.profiles import set_profiles
 from tests.help.scenarios.platform_run import UNSYNCED
 from tests.help.scenarios.shop_writers import Shop

@@ -4,7 +4,7 @@ from contextlib import suppress
 
 import pytest
 
-from steps.cluster.cluster_set import read_cluster_set
+from steps.cluster.state.cluster_set import read_cluster_set
 from steps.core.errors import StepError
 from steps.drills.workload.write_clients import ANSWER_SECONDS
 from tests.help.e2e.prerequisites import find_storage_class

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 import pytest
 import yaml
 
-from steps.cluster.policy._mirror import MIRROR_ANNOTATION
+from steps.cluster.model.policy.mirror import MIRROR_ANNOTATION
 from tests.help.e2e.s3_pod import s3_pod
 from tests.help.s3.second_bucket import bucket_secret, local_second_bucket
 from tests.help.scenarios.platform_run import wait_for

@@ -5,7 +5,7 @@ import secrets
 import pytest
 
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.core.errors import Refused
 from steps.core.polling import poll
 from tests.help.application.clients import Application, Habit

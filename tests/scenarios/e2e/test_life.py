@@ -5,7 +5,7 @@ from datetime import UTC
 import pytest
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, query, session
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
+from steps.cluster.model.labels import BACKUPS_LABEL
 from tests.help.application.schema import SCHEMA
 from tests.help.scenarios.busy_cluster import wait_for_writes, writes_in_dump
 from tests.help.scenarios.schedules import EVERY_MINUTE, rescheduled

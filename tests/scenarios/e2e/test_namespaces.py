@@ -5,7 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
+from steps.cluster.model.labels import SCRATCH_LABEL
 from tests.help.cluster.profiles import set_profiles
 from tests.help.scenarios.platform_run import wait_for
 from tests.scenarios.e2e.deployed_cluster import DeployedCluster

@@ -8,8 +8,8 @@ import requests
 
 from steps.clients.kube.workflows import suspended_nodes
 from steps.clients.mysql.connection import query
-from steps.cluster.policy.auto_repair import RUNBOOKS
-from steps.cluster.spec.innodbcluster import GAME_DAY_LABEL
+from steps.cluster.model.labels import GAME_DAY_LABEL
+from steps.cluster.model.policy.auto_repair import RUNBOOKS
 from steps.orchestration.incidents.targets import INCIDENTS_LABEL
 from tests.help.orchestration.alerts import alert, payload
 from tests.help.scenarios.platform_run import wait_for

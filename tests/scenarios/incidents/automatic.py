@@ -2,7 +2,7 @@
 
 from contextlib import contextmanager
 
-from steps.cluster.policy.auto_repair import CURES, MAX_STORAGE, RUNBOOKS
+from steps.cluster.model.policy.auto_repair import CURES, MAX_STORAGE, RUNBOOKS
 from steps.orchestration.records import RECORDS
 
 

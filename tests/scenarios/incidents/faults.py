@@ -8,11 +8,11 @@ from contextlib import suppress
 
 from steps.backups.physical.seeding import recipient
 from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.join_guard_event import reconcile_guard_events
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.policy.declaration import JOIN_GUARD
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.operations.join_guard_event import reconcile_guard_events
 from steps.core.errors import StepError
 from steps.core.threads import start_daemon
 from tests.help.local.damage import crash, server_files

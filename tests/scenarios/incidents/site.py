@@ -10,10 +10,10 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.operator.accounts import operator_login
-from steps.cluster.restarts.soundness import unsound_members
-from steps.cluster.topology import read_topology, server_addresses
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.operations.restarts.soundness import unsound_members
+from steps.cluster.state.operator.accounts import operator_login
+from steps.cluster.state.topology import read_topology, server_addresses
 from steps.core.errors import StepError, Temporary
 from tests.help.scenarios.cluster_health import wait_until_healthy
 from tests.help.scenarios.platform_run import wait_for

@@ -4,8 +4,8 @@ import socket
 from contextlib import suppress
 
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, query, session
-from steps.cluster._activity.load import IDLE_SECONDS, MEMBER_ACTION
-from steps.cluster._stalls.waits import STALL_SECONDS
+from steps.cluster.health.stalls.waits import STALL_SECONDS
+from steps.cluster.state.activity.load import IDLE_SECONDS, MEMBER_ACTION
 from steps.core.errors import Temporary
 from steps.core.threads import start_daemon
 from tests.help.scenarios.platform_run import wait_for

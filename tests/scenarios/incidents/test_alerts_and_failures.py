@@ -11,9 +11,9 @@ import pytest
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import is_over, outputs_of
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks.record import SEEN_PRIMARY
-from steps.cluster.topology import Member
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.topology import Member
 from steps.orchestration.incidents.start import read_incident
 from steps.orchestration.incidents.targets import INCIDENTS_LABEL
 from steps.runbooks.dispatch_failure.step import STABLE, TOGETHER

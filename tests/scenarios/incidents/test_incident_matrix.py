@@ -8,8 +8,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from steps.cluster.join_guard_event import reconcile_guard_events
-from steps.cluster.policy.declaration import JOIN_GUARD
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.operations.join_guard_event import reconcile_guard_events
 from tests.help.orchestration.notify import receiving, secret
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
 from tests.help.scenarios.resource_faults import MEMORY, limited_cluster

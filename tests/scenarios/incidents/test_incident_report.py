@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.topology import Member
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.topology import Member
 from tests.help.scenarios.cluster_health import topology, wait_until_healthy
 from tests.help.scenarios.platform_run import Finished, Platform, wait_for
 

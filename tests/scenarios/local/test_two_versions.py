@@ -3,7 +3,7 @@
 import pytest
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
-from steps.cluster.credentials import root_credentials
+from steps.cluster.model.credentials import root_credentials
 from tests.help.scenarios.platform_run import wait_for
 from tiphys.local.mysql import packages
 

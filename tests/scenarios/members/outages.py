@@ -11,8 +11,8 @@ from contextlib import contextmanager, suppress
 from typing import Any, NamedTuple
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.topology import server_addresses
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError, Temporary
 from steps.drills.faults.partition import POD_LABEL, is_reachable
 from tests.help.local.apiserver import object_of

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 import pytest
 
-from steps.cluster.topology import DIFFERENT_ROWS
+from steps.cluster.state.topology import DIFFERENT_ROWS
 from steps.runbooks.compare_members.step import PROGRESS
 from tests.help.scenarios.platform_run import Platform, wait_for
 from tests.help.scenarios.run_steps import phase, step_of

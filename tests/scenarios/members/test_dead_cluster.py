@@ -10,8 +10,8 @@ import pytest
 
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.operator.names import data_claim
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.operator.names import data_claim
 from steps.core import advice
 from tests.help.local.damage import crash
 from tests.help.scenarios.cluster_health import topology, wait_until_healthy

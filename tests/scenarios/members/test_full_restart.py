@@ -12,11 +12,11 @@ from contextlib import ExitStack, contextmanager, suppress
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.join_guard_event import reconcile_guard_events
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.topology import executed_gtids, read_topology, server_addresses
-from steps.cluster.waiting import read_cluster
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.operations.join_guard_event import reconcile_guard_events
+from steps.cluster.state.topology import executed_gtids, read_topology, server_addresses
+from steps.cluster.state.waiting import read_cluster
 from steps.core.errors import StepError
 from tests.help.scenarios.platform_run import UNSYNCED, start, stop, wait_for
 from tests.help.scenarios.schedules import postponed

@@ -3,12 +3,11 @@
 import pytest
 
 from steps.clients.mysql.connection import query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.join_guard import LAST_CERTIFIED_SQL
-from steps.cluster.join_guard_event import read_guard_event
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.restarts.soundness import unsound_members
-from steps.cluster.topology import VIEW_SQL, read_topology
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.operations.restarts.soundness import unsound_members
+from steps.cluster.state.join_guard import LAST_CERTIFIED_SQL, read_guard_event
+from steps.cluster.state.topology import VIEW_SQL, read_topology
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.waiting import eventually
 

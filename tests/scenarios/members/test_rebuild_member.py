@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
+from steps.cluster.model.credentials import root_credentials
 from steps.core.errors import Temporary
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.help.scenarios.cluster_health import lock_of, topology, wait_until_healthy

@@ -16,7 +16,7 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import why_not_ready
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.operator.names import data_claim
+from steps.cluster.model.operator.names import data_claim
 from steps.core.errors import StepError
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.help.local.damage import crash, server_files

@@ -8,7 +8,7 @@ import pytest
 from steps.backups.scratch.cluster import scratch_name
 from steps.clients.mysql.connection import query
 from steps.cluster.locks import cluster_lock, journal
-from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL
+from steps.cluster.model.labels import ENVIRONMENT_LABEL
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import wait_for

@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 import pytest
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
-from steps.cluster.credentials import root_credentials
+from steps.cluster.model.credentials import root_credentials
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.shop_writers import connect
 from tests.help.waiting import eventually

@@ -13,7 +13,7 @@ from steps.backups.scratch.cluster import scratch_name
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster.locks import cluster_lock, journal
-from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL
+from steps.cluster.model.labels import ENVIRONMENT_LABEL
 from tests.help.backups.keys import new_key
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
 from tests.help.scenarios.run_steps import step_of

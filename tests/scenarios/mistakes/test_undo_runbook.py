@@ -7,7 +7,7 @@ import pytest
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster.locks import cluster_lock
-from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL
+from steps.cluster.model.labels import ENVIRONMENT_LABEL
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.shop_writers import Shop, connect

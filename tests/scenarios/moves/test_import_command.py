@@ -6,9 +6,9 @@ import os
 
 import pytest
 
-from steps.cluster.credentials import root_credentials
 from steps.cluster.locks import journal
-from steps.cluster.topology import read_topology
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.topology import read_topology
 from tests.help.runbooks.import_sql import DUMP_OPTIONS, SHOP, contents, run_client
 from tests.help.tiphys.next_command import next_command
 from tests.help.waiting import eventually

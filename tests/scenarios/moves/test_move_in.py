@@ -8,8 +8,8 @@ import subprocess
 import pytest
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT
-from steps.cluster.credentials import root_credentials
-from steps.cluster.topology import read_topology
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.topology import read_topology
 from tests.help import PROJECT
 from tests.help.local.apiserver import object_of
 from tests.help.local.platform import own_subnet

@@ -11,8 +11,8 @@ import pytest
 
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.help.scenarios.cluster_health import lock_of, wait_until_healthy
 from tests.help.scenarios.platform_run import Platform, wait_for

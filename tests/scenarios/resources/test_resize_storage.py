@@ -12,8 +12,8 @@ from contextlib import suppress
 import pytest
 
 from steps.clients.mysql.connection import query
-from steps.cluster.operator.data_volumes import size_in_spec
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
+from steps.cluster.model.operator.data_volumes import size_in_spec
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from steps.runbooks.resize_storage.plan import replacement_advice
 from steps.runbooks.resize_storage.stateful_set import saved_name, template_size

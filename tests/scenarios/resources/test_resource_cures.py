@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from steps.clients.kube.pods import name_of
-from steps.cluster.operator.images import updates_paused
-from steps.cluster.operator.resources import server_resources
+from steps.cluster.model.operator.images import updates_paused
+from steps.cluster.model.operator.resources import server_resources
 from tests.help.scenarios import resource_faults as faults
 from tests.help.scenarios.cluster_health import lock_of, topology, wait_until_healthy
 from tests.help.scenarios.platform_run import Platform, wait_for

@@ -12,11 +12,11 @@ import pytest
 
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.config import stored
-from steps.cluster.credentials import root_credentials
-from steps.cluster.operator.resources import server_resources, spec_resources, template_resources
-from steps.cluster.spec.amounts import MIB
-from steps.cluster.topology import server_addresses
+from steps.cluster.model.config import stored
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.operator.resources import server_resources, spec_resources, template_resources
+from steps.cluster.model.spec.amounts import MIB
+from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError
 from steps.runbooks.set_resources.buffer_pool import POOL
 from tests.help.scenarios.cluster_health import ledgers, lock_of, topology, wait_until_healthy

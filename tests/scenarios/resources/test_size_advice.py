@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from steps.cluster.health.read_facts import read_facts
-from steps.cluster.spec.amounts import MIB
+from steps.cluster.model.spec.amounts import MIB
+from steps.cluster.state.facts.read_facts import read_facts
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
 from tests.scenarios.conformance.conformance_cluster import Subject
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.credentials import root_credentials
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.spec.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest, new_cluster, root_secret
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.labels import DRILLS_LABEL, ENVIRONMENT_LABEL
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from tests.help.cluster.chart_cluster import RESOURCES
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import Platform, wait_for

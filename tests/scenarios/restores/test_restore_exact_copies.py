@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from steps.backups.encryption import SECRET
-from steps.backups.loading.primary import find_primary
+from steps.backups.restoring.primary import find_primary
 from steps.clients.mysql.connection import Credentials, query
 from steps.clients.s3.bucket import Bucket
 from steps.runbooks.import_sql.load import Request, import_file

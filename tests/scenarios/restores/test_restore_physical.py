@@ -14,10 +14,10 @@ from steps.backups.encryption import SECRET
 from steps.backups.physical.seeding.recipient import accepts
 from steps.backups.scratch.cluster import scratch_name
 from steps.clients.mysql.connection import query
-from steps.cluster.credentials import root_credentials
-from steps.cluster.divergence import compare_members
 from steps.cluster.locks import journal
-from steps.cluster.topology import server_addresses
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.divergence import compare_members
+from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.help.scenarios.cluster_health import topology

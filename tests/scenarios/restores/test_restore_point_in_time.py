@@ -15,9 +15,9 @@ from steps.backups.scratch.cluster import scratch_name
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster.credentials import root_credentials
-from steps.cluster.divergence import compare_members
-from steps.cluster.restores.recovery import has_channel
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.state.divergence import compare_members
+from steps.cluster.state.restores.recovery import has_channel
 from tests.help.scenarios.cluster_health import topology, wait_until_healthy
 from tests.help.scenarios.platform_run import kill_server
 from tests.help.scenarios.shop_writers import TABLES, Shop, connect

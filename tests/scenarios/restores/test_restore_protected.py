@@ -6,7 +6,7 @@ import pytest
 
 from steps.clients.kube.workflows import outputs_of
 from steps.clients.mysql.connection import query
-from steps.cluster.policy.declared import CONFIG_MAP
+from steps.cluster.model.policy.declared import CONFIG_MAP
 from tests.help.local.apiserver import object_of
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.shop_writers import connect

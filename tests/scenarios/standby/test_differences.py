@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from steps.clients.mysql.connection import query
-from steps.cluster._standby.role import role_of
+from steps.cluster.model.standby_role import role_of
 from steps.orchestration.standby.records import new_standby_id
 from tests.help import PROJECT
 from tests.help.application.schema import SCHEMA, USER

@@ -9,8 +9,8 @@ import time
 
 import pytest
 
-from steps.cluster._standby.role import Phase, role_of
 from steps.cluster.locks import cluster_lock
+from steps.cluster.model.standby_role import Phase, role_of
 from tests.help.application.schema import SCHEMA
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import wait_for

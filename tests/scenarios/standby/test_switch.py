@@ -6,8 +6,8 @@ from functools import partial
 import pytest
 
 from steps.clients.mysql.connection import query
-from steps.cluster.join_guard import BACKUP_LOCK_SQL, OTHER_EVENTS
-from steps.cluster.restores.recovery import has_channel
+from steps.cluster.state.join_guard import BACKUP_LOCK_SQL, OTHER_EVENTS
+from steps.cluster.state.restores.recovery import has_channel
 from steps.core.polling import poll
 from steps.orchestration.standby.replay import IDLE_SECONDS
 from tests.help import PROJECT

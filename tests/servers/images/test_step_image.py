@@ -32,7 +32,7 @@ for module in pkgutil.walk_packages(steps.__path__, "steps."):
     if not module.name.endswith("__main__"):
         importlib.import_module(module.name)
         count += 1
-from steps.cluster.client import connect
+from steps.cluster.model.client import connect
 kube = connect("default")
 try:
     kube.all("pods")

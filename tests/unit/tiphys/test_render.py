@@ -13,7 +13,8 @@ from click.testing import CliRunner
 
 from tests.help import PROJECT
 from tiphys.commands.render import render
-from tiphys.rendering import Rendering, as_yaml, built, not_honoured
+from tiphys.rendering import Rendering, built, not_honoured
+from tiphys.yaml_text import as_yaml
 
 
 @pytest.mark.parametrize(

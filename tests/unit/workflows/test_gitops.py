@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from eventsources.triggerable import runbook_of
-from steps.cluster.spec.gitops import announce, manager_of
+from steps.cluster.model.spec.gitops import announce, manager_of
 from steps.runbooks.upgrade_cluster.revert import git_change, sync_refusals
 from workflows.upgrade_cluster import build
 

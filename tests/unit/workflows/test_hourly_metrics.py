@@ -12,9 +12,9 @@ from steps.cluster.health.finding import CRITICAL, Finding
 from steps.orchestration.inspection.outputs import cluster_metrics
 from tests.help import PROJECT
 from tests.help.local.engine_simulation import End, Play, World
+from tiphys.argo.nodes import outputs_of, rows
 from tiphys.local.engine.supported import check
 from tiphys.runs.following import summary
-from tiphys.runs.nodes import outputs_of, rows
 
 WORKFLOWS = PROJECT / "manifests" / "base" / "workflows"
 TEMPLATE = (WORKFLOWS / "check-all-clusters-once.yaml").read_text()

@@ -6,7 +6,7 @@ import pytest
 from eventsources.triggerable import NARROWED
 from steps.clients.mysql.name_pattern import PATTERNS, TABLE_LIST, NamePattern, split_name, split_patterns
 from steps.clients.mysql.tokens import Name
-from steps.cluster.restores.scope import parse_tables
+from steps.cluster.state.restores.scope import parse_tables
 from steps.runbooks.restore.request import TABLE_NAMES
 
 NAMES = ["订单", "用户", "order items", "Größe", " lead", "a.b", "a, b", "a*", "a?", "a[1]", "it's", "a`b", "#1", "ab"]

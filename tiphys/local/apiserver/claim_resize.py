@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from steps.cluster.health.storage import quantity
+from steps.clients.kube.quantities import quantity
 from tiphys.local.api.registry import Kind, by_plural
 from tiphys.local.apiserver.errors import forbidden, forbidden_field, invalid
 from tiphys.local.apiserver.store import Store

@@ -15,7 +15,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.connection import CONNECT_SECONDS, Connection
 from steps.clients.kube.errors import Unreachable
 from steps.clients.kube.retry import retry_temporary
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from tiphys.local.api.access import Access, access
 from tiphys.local.api.timestamps import now
 from tiphys.local.innodbcluster.names import COMPONENT

@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dump_format import layout
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.dump_format.source import S3Source, Source, Stream
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import SERVER_PORT, Credentials
 from steps.core.polling import poll
 from tiphys.local.containers.aws_files import bucket

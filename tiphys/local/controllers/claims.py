@@ -7,7 +7,7 @@ import logging
 import shutil
 from typing import Any
 
-from steps.cluster.health.storage import quantity
+from steps.clients.kube.quantities import quantity
 from tiphys.local.api.errors import NotFound
 from tiphys.local.api.objects import is_deleted, is_finished, with_condition
 from tiphys.local.controllers.caches import Caches, ResourceController

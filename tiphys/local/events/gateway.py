@@ -12,6 +12,7 @@ from typing import Any
 
 from aiohttp import web
 
+from tiphys.argo.arguments import parameter_errors
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError, NotFound
 from tiphys.local.events import bodies, github
@@ -25,7 +26,6 @@ from tiphys.local.events.triggers import (
     trigger_workflows,
 )
 from tiphys.local.events.worker import Worker
-from tiphys.runs.arguments import parameter_errors
 
 log = logging.getLogger(__name__)
 

@@ -7,7 +7,7 @@ import secrets
 import string
 from dataclasses import dataclass
 
-from steps.cluster.spec.innodbcluster import new_password
+from steps.cluster.model.spec.innodbcluster import new_password
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.metadata import SCHEMA
 from tiphys.local.innodbcluster.sql import Session, SqlError

@@ -14,7 +14,7 @@ from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
 from steps.core.polling import poll
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from tiphys.local.process.files import try_lock, write_whole
 
 STATE_FORMAT = 1

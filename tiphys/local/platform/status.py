@@ -13,6 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from steps.core.timestamps import parse_time
+from tiphys.argo.nodes import nodes_of, waits_for
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
 from tiphys.local.api.objects import is_ready
@@ -22,7 +23,6 @@ from tiphys.local.platform.record import Record, is_up
 from tiphys.local.process.processes import of_platform
 from tiphys.local.process.settings import NAMESPACE, Settings
 from tiphys.local.s3.state import State
-from tiphys.runs.nodes import nodes_of, waits_for
 
 MEASURE = "drill-measure"
 """Name of the drill step that injects the fault. This step is never restarted."""

@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 
 from cronsim import CronSim, CronSimError
 
-from steps.cluster.policy.backup_schedule import DESCRIPTORS as DESCRIPTORS
+from steps.cluster.model.policy.backup_schedule import DESCRIPTORS as DESCRIPTORS
 
 LOOK_AHEAD = timedelta(days=5 * 366)
 """How far to search for a schedule's next or previous run.

@@ -16,7 +16,7 @@ from steps.backups.binlogs.impact.row_changes import Route, RowChanges
 from steps.backups.binlogs.impact.script import OMIT, Cause, Conflict, Position, Script
 from steps.backups.binlogs.impact.statements import Statements
 from steps.backups.binlogs.impact.stored_columns import StoredColumns
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.statements.query_event import is_begin, read_query
 from steps.backups.binlogs.statements.statement import parse
 from steps.backups.dump_format.layout import backup_prefix

@@ -6,7 +6,7 @@ from steps.backups.binlogs.impact.analysis import Copy
 from steps.backups.binlogs.impact.script import Script
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.tokens import Name
-from steps.cluster.restores.state import SCHEMA, read_restores
+from steps.cluster.state.restores.state import SCHEMA, read_restores
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 

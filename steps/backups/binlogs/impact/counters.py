@@ -12,7 +12,7 @@ from steps.backups.binlogs.impact.catalog import Catalog, Hints, Step
 from steps.backups.binlogs.impact.row_changes import described_by
 from steps.backups.binlogs.impact.script import Position, Script
 from steps.backups.binlogs.impact.statements import Statements
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.statements.query_event import is_begin, read_query
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.encryption import Keyring

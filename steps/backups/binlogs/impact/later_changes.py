@@ -10,7 +10,7 @@ from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.impact.catalog import Catalog, Hints, Step, Table
 from steps.backups.binlogs.impact.script import Position, Script
 from steps.backups.binlogs.impact.statements import Statements
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.statements.definition import Definition
 from steps.backups.binlogs.statements.query_event import Query, is_begin, read_query
 from steps.backups.encryption import Keyring

@@ -13,7 +13,7 @@ from steps.backups.binlogs.statements.accounts import Account
 from steps.backups.binlogs.statements.definition import Definition
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
-from steps.core.report.text import counted
+from steps.core.text import counted
 
 MAX_LISTED = 10_000
 """Maximum number of transactions that a conflict lists. Further transactions are only counted."""

@@ -10,7 +10,7 @@ from steps.backups.binlogs.impact.script import OMIT, Rewrite
 from steps.backups.binlogs.statements.definition import Definition, create_definition
 from steps.backups.binlogs.statements.statement import Statement
 from steps.clients.mysql.tokens import Name, Token, replace_tokens
-from steps.cluster.operator.names import METADATA
+from steps.cluster.model.operator.names import METADATA
 
 _FUNCTIONS_WITH_FROM = ("EXTRACT", "TRIM", "SUBSTRING", "SUBSTR")
 """Functions whose argument list can contain the keyword FROM."""

@@ -10,14 +10,14 @@ from typing import Any
 from steps.backups.binlogs.impact.analysis import analyze
 from steps.backups.binlogs.impact.checks import TransactionRefused, check_tables, read_copy, refuse_conflicts
 from steps.backups.binlogs.impact.script import Script
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.replay.feed import ArchiveFeed
-from steps.backups.binlogs.replay.plan import RecoveryPlan
 from steps.backups.binlogs.replay.source_server import SourceServer, serve
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import Gtid
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster.restores.recovery import CHANNEL, OF_CHANNEL, remove_channel
+from steps.cluster.state.restores.recovery import CHANNEL, OF_CHANNEL, remove_channel
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import progress
 from steps.core.polling import now, poll
@@ -97,7 +97,7 @@ def _channel(host: str, credentials: Credentials, source: SourceServer) -> Itera
     try:
         with connect() as connection:
             remove_channel(connection)
-            _start_channel(connection, source)
+            start_channel(connection, source)
         yield
     except BaseException:
         # Ignore a failure to remove the replication channel, because the next replay attempt starts by removing it.
@@ -108,7 +108,7 @@ def _channel(host: str, credentials: Credentials, source: SourceServer) -> Itera
         remove_channel(connection)
 
 
-def _start_channel(connection: Connection, source: SourceServer) -> None:
+def start_channel(connection: Connection, source: SourceServer) -> None:
     query(connection, "SET SESSION sql_mode = ''")
     # GTID_ONLY avoids writing the replication position for each transaction, but it requires REQUIRE_ROW_FORMAT.
     # REQUIRE_ROW_FORMAT is safe here, because Group Replication uses it for its own channels too.
@@ -135,8 +135,8 @@ def _wait(connection: Connection, source: SourceServer, feed: ArchiveFeed) -> No
                 return
             if source.failure:
                 raise source.failure
-            _check_applier(connection)
-            state, error = _status(connection, "connection_status", "service_state, last_error_message")[0]
+            check_applier(connection)
+            state, error = channel_status(connection, "connection_status", "service_state, last_error_message")[0]
             if state == "ON":
                 attempts.deadline = now() + CONNECT_SECONDS
             elif state == "OFF":
@@ -147,22 +147,24 @@ def _wait(connection: Connection, source: SourceServer, feed: ArchiveFeed) -> No
         )
 
 
-def _status(connection: Connection, table: str, columns: str) -> list[tuple[Any, ...]]:
+def channel_status(connection: Connection, table: str, columns: str) -> list[tuple[Any, ...]]:
     rows = query(connection, f"SELECT {columns} FROM performance_schema.replication_{table} {OF_CHANNEL}")
     if not rows:
         raise Temporary(f"The replication channel {CHANNEL} was removed while it was in use.")
     return rows
 
 
-def _check_applier(connection: Connection) -> None:
+def check_applier(connection: Connection) -> None:
     """Raise the applier's error if the applier has stopped."""
-    if _status(connection, "applier_status", "service_state")[0][0] == "ON":
+    if channel_status(connection, "applier_status", "service_state")[0][0] == "ON":
         return
     columns = "last_error_number, last_error_message"
     errors = sorted(
-        _status(connection, "applier_status_by_worker", f"last_error_timestamp, {columns}, applying_transaction"),
+        channel_status(
+            connection, "applier_status_by_worker", f"last_error_timestamp, {columns}, applying_transaction"
+        ),
         key=lambda row: str(row[0]),
-    ) + _status(connection, "applier_status_by_coordinator", f"0, {columns}, processing_transaction")
+    ) + channel_status(connection, "applier_status_by_coordinator", f"0, {columns}, processing_transaction")
     failures = [row[1:] for row in errors if row[1] and row[1] != _AFTER_OTHER_WORKER]
     number, message, gtid = failures[0] if failures else (0, "its channel was stopped", "")
     message = re.sub(r"(?is)(IDENTIFIED )(?:WITH|BY).*", r"\1...", message)  # Redact password hashes from the error.

@@ -15,7 +15,7 @@ from zlib import crc32
 from steps.backups.binlogs.archive.documents import Piece
 from steps.backups.binlogs.impact.editor import edit_transaction
 from steps.backups.binlogs.impact.script import Position, Script
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.statements.accounts import parse_account_change
 from steps.backups.binlogs.statements.statement import parse
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS, Selection
@@ -62,7 +62,7 @@ class ArchiveFeed:
 
     def __call__(self, known: GtidSet) -> Iterator[Event | None]:
         """Yield the events to send over one replica connection, skipping the transactions in `known`."""
-        wanted, output = self._plan.gtids - known, _OutputLog()
+        wanted, output = self._plan.gtids - known, OutputLog()
         sent: deque[tuple[GtidSet, int]] = deque()
         with closing(self._plan.open(wanted, self._keyring)) as pieces:
             for piece, reader in pieces:
@@ -75,7 +75,7 @@ class ArchiveFeed:
         yield from self._wait_for(self._plan.gtids, output)
         self.ended.wait()
 
-    def _wait_for(self, gtids: GtidSet, output: _OutputLog) -> Iterator[Event | None]:
+    def _wait_for(self, gtids: GtidSet, output: OutputLog) -> Iterator[Event | None]:
         yield None
         silent_since = time.monotonic()
         while gtids & self.remaining and not self.ended.wait(0.1):
@@ -83,7 +83,7 @@ class ArchiveFeed:
                 silent_since = time.monotonic()
                 yield from (*output.next_file(), None)
 
-    def _events(self, piece: Piece, reader: BinlogReader, wanted: GtidSet, output: _OutputLog) -> Iterator[Event]:
+    def _events(self, piece: Piece, reader: BinlogReader, wanted: GtidSet, output: OutputLog) -> Iterator[Event]:
         for index, transaction in enumerate(reader.transactions()):
             if transaction.gtid not in wanted:
                 continue
@@ -103,7 +103,7 @@ class ArchiveFeed:
         return others != users
 
 
-class _OutputLog:
+class OutputLog:
     """Rewrites events with the archive's server ID and with positions in synthetic log files.
 
     A replica silently drops events that have its own server ID, and the operator uses the same IDs in every cluster.

@@ -13,17 +13,17 @@ from dataclasses import replace
 from itertools import islice
 from typing import Any
 
-from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.catalog.listing import Backup
-from steps.backups.catalog.manifest import Manifest
 from steps.backups.dump_format import ddl_writer, layout
 from steps.backups.dump_format.ddl_reader import table_shape
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan, TablePlan, ViewPlan
 from steps.backups.dump_format.server_schema import Selection, read_accounts, read_schemas
 from steps.backups.dump_format.source_settings import SourceSettings
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.restores.state import SCHEMA
+from steps.cluster.state.restores.state import SCHEMA
 from steps.core.errors import StepError
 
 TABLE = f"{SCHEMA}.clone_baseline"

@@ -12,13 +12,13 @@ from steps.backups.physical.seeding.requirements import mycnf_of, refusal, versi
 from steps.backups.physical.seeding.seed import obstacles, seeded_from
 from steps.backups.physical.stored import PhysicalBackup
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import Kube
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.build import build_cluster
-from steps.cluster.spec.copy import spec_for
-from steps.cluster.spec.innodbcluster import ClusterRequest
-from steps.cluster.spec.profiles import read_profiles
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.build import build_cluster
+from steps.cluster.model.spec.copy import spec_for
+from steps.cluster.model.spec.innodbcluster import ClusterRequest
+from steps.cluster.model.spec.profiles import read_profiles
+from steps.cluster.model.spec.source import SourceSpec
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 

@@ -23,11 +23,11 @@ from steps.backups.physical.stored import DDL, PhysicalBackup
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
-from steps.cluster.client import Kube
-from steps.cluster.operator.accounts import internal_accounts, names_in_secrets, operator_login
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import new_password, pod_name
-from steps.cluster.topology import server_addresses
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.innodbcluster import new_password, pod_name
+from steps.cluster.state.operator.accounts import internal_accounts, names_in_secrets, operator_login
+from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.polling import now

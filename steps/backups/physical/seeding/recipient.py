@@ -7,17 +7,22 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 
-from steps.backups.catalog.manifest import Manifest
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.loading.disabled_events import alter_event, read_events
 from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import on_members
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import has_condition
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
-from steps.cluster.cluster_set import query_metadata, read_cluster_set
-from steps.cluster.operator.accounts import ARCHIVER, create_admin_statements, drop_statement, unused_generated_accounts
-from steps.cluster.operator.channels import SHELL_CHANNELS
-from steps.cluster.operator.names import CONFIGURED_CONDITION, METADATA
+from steps.cluster.model.operator.channels import SHELL_CHANNELS
+from steps.cluster.model.operator.names import CONFIGURED_CONDITION, METADATA
+from steps.cluster.state.cluster_set import query_metadata, read_cluster_set
+from steps.cluster.state.operator.accounts import (
+    ARCHIVER,
+    create_admin_statements,
+    drop_statement,
+    unused_generated_accounts,
+)
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 

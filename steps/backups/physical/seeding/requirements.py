@@ -6,13 +6,13 @@ import platform
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from steps.backups.catalog.manifest import Manifest
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.dump_format.source_settings import DEFAULTS, FULL_TEXT, LIMITS, RESULTS, TRANSACTION_LIMIT
 from steps.backups.loading.settings_plan import as_parameter, differences, scheduler_setting
 from steps.backups.physical.stored import Recording
 from steps.clients.mysql.option_file import same_value, settings_of
-from steps.cluster.client import Kube
-from steps.cluster.spec.innodbcluster import my_cnf, release_of, version_for
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.innodbcluster import my_cnf, release_of, version_for
 from steps.core.documents import lookup
 from steps.core.errors import Refused
 

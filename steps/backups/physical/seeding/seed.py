@@ -18,7 +18,6 @@ from dataclasses import replace
 from functools import partial
 from ipaddress import ip_address
 
-from steps.backups.loading.cloning import wait_for_members
 from steps.backups.loading.grants import allow_partial_revokes
 from steps.backups.loading.rows import Target
 from steps.backups.loading.time_zone import apply_time_zone, defer_time_zone, deferred_time_zone
@@ -35,22 +34,23 @@ from steps.backups.physical.seeding.requirements import (
 )
 from steps.backups.physical.seeding.streams import HeldBackup
 from steps.backups.physical.stored import PhysicalBackup
+from steps.backups.restoring.cloning import wait_for_members
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import backoff_reason, name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster.client import CLUSTERS, Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.operator.accounts import operator_login, revoke_foreign_access
-from steps.cluster.operator.old_volumes import MOST_SERVERS, leftover_claims
-from steps.cluster.operator.startup import StartupWatch, explaining_startup
-from steps.cluster.policy.settings import SETTINGS
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import new_password, pod_name
-from steps.cluster.spec.quota import fit_quota
-from steps.cluster.topology import server_addresses
-from steps.cluster.waiting import crash_loop, is_rejected
+from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.policy.settings import SETTINGS
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.innodbcluster import new_password, pod_name
+from steps.cluster.model.spec.quota import fit_quota
+from steps.cluster.operations.creation.old_volumes import MOST_SERVERS, leftover_claims
+from steps.cluster.operations.creation.startup import StartupWatch, explaining_startup
+from steps.cluster.state.operator.accounts import operator_login, revoke_foreign_access
+from steps.cluster.state.topology import server_addresses
+from steps.cluster.state.waiting import crash_loop, is_rejected
 from steps.core.errors import Refused, StepError, Temporary, TimedOut
 from steps.core.log import Progress, log
 from steps.core.polling import now, poll

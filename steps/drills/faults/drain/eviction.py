@@ -15,7 +15,7 @@ from enum import StrEnum
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, TooManyRequests
 from steps.clients.kube.pods import abandoning_finalizers, release_command
-from steps.cluster.client import CLUSTER_LABEL, Kube
+from steps.cluster.model.client import CLUSTER_LABEL, Kube
 from steps.core import polling
 from steps.core.declare import SCRATCH_VOLUME
 from steps.core.errors import StepError, Temporary

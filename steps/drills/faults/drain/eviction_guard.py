@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from steps.cluster.restarts.restart import reasons_not_to_restart
-from steps.cluster.waiting import read_cluster
+from steps.cluster.operations.restarts.restart import reasons_not_to_restart
+from steps.cluster.state.waiting import read_cluster
 from steps.drills.faults.drain.eviction import Eviction
 from steps.drills.faults.drain.inventory import NodeInventory
 from steps.drills.faults.drain.other_clusters import recently_restarted

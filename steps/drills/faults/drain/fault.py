@@ -13,10 +13,10 @@ from typing import Any
 
 from steps.clients.kube import cordon
 from steps.clients.kube.errors import Forbidden
-from steps.cluster._switching.routers import wait_for_routers
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
-from steps.cluster.topology import Member, Topology
+from steps.cluster.model.client import Kube
+from steps.cluster.operations.switching.routers import wait_for_routers
+from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError
 from steps.drills.faults.drain import permissions
 from steps.drills.faults.drain.eviction import Action, Eviction, describe_remaining, drain, drain_timeout

@@ -18,10 +18,10 @@ from steps.clients.kube.scheduling import (
     selector_matches,
     unreachable_claims,
 )
-from steps.cluster.client import CLUSTERS, Kube
-from steps.cluster.policy.declared import read_declarations
-from steps.cluster.resource import API_GROUP, Cluster
-from steps.cluster.topology import Member, Topology
+from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.policy.declared import read_declarations
+from steps.cluster.model.resource import API_GROUP, Cluster
+from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import BadParameters, Refused
 from steps.drills.faults.drain import permissions
 from steps.drills.faults.drain.eviction import Action, Decision, Policy, decide, pods_on

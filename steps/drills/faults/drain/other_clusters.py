@@ -11,14 +11,14 @@ from datetime import datetime
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import last_change, name_of, why_not_ready
-from steps.cluster.client import CLUSTER_LABEL
 from steps.cluster.locks.cluster_lock import read
-from steps.cluster.policy.declaration import PROTECTED
-from steps.cluster.policy.declared import Declarations
-from steps.cluster.policy.production import is_production, is_protected
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import CLUSTER_LABEL
+from steps.cluster.model.labels import DRILLS_LABEL, ENVIRONMENT_LABEL
+from steps.cluster.model.policy.declaration import PROTECTED
+from steps.cluster.model.policy.declared import Declarations
+from steps.cluster.model.policy.production import is_production, is_protected
+from steps.cluster.model.resource import Cluster
 from steps.drills.faults.drain.eviction import REJOIN_SECONDS
-from steps.drills.guards import ALLOWED_LABEL, ENVIRONMENT_LABEL
 
 Key = tuple[str, str]
 """Namespace and name of an InnoDBCluster."""
@@ -79,8 +79,8 @@ def clusters_that_block(
         labels = declarations.apply(blocking).labels
         if refusal := declarations.drill_refusal(key[1]):
             reason = refusal
-        elif labels.get(ALLOWED_LABEL) != "allowed":
-            reason = f"that cluster is not labelled {ALLOWED_LABEL}=allowed"
+        elif labels.get(DRILLS_LABEL) != "allowed":
+            reason = f"that cluster is not labelled {DRILLS_LABEL}=allowed"
         elif is_production(labels):
             label = f"{PROTECTED}=on" if is_protected(labels) else f"{ENVIRONMENT_LABEL}=production"
             reason = f"that cluster is labelled {label}, and its owners have not approved this drill"

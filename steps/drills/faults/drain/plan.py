@@ -6,11 +6,12 @@ import textwrap
 from collections.abc import Iterator, Sequence
 
 from steps.clients.s3 import gateway
-from steps.cluster.policy.settings import SETTINGS
-from steps.core.report.text import DRY_RUN, WIDTH, counted, counted_or_no, join_names
+from steps.cluster.model.labels import DRILLS_LABEL
+from steps.cluster.model.policy.settings import SETTINGS
+from steps.core.text import DRY_RUN, WIDTH, counted, counted_or_no, join_names
+from steps.drills.facts import DrillFacts
 from steps.drills.faults.drain.eviction import FINISHED, MARGIN_SECONDS, OWN_STEP, Action, Decision, servers_that_wait
 from steps.drills.faults.drain.inventory import DrainOptions, NodeInventory
-from steps.drills.guards import ALLOWED_LABEL, DrillFacts
 
 LABEL = 11
 """Width of the label column in the drain plan."""
@@ -111,7 +112,7 @@ def _plan_items(
         yield "backup", text
     if facts.production:
         yield "approval", "required, because the cluster is labelled tiphys.dev/environment=production"
-    yield "checked", f"the cluster allows drills ({ALLOWED_LABEL}=allowed)"
+    yield "checked", f"the cluster allows drills ({DRILLS_LABEL}=allowed)"
     yield "", f"the kill switch (ConfigMap {SETTINGS}) allows drills"
     yield "", f"the group is fully ONLINE ({topology.summary()})"
     yield "", "no other run holds the cluster lock or has cordoned the node"

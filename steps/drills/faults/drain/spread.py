@@ -15,14 +15,15 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, TooManyRequests
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.kube.scheduling import Volumes, is_schedulable, schedulable_nodes
-from steps.cluster.topology import Topology, read_topology
-from steps.cluster.waiting import read_cluster, read_settled_cluster
+from steps.cluster.model.policy.settings import is_switched_off
+from steps.cluster.state.topology import Topology, read_topology
+from steps.cluster.state.waiting import read_cluster, read_settled_cluster
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.polling import poll
+from steps.drills.facts import kill_switch_message, read_kill_switch
 from steps.drills.faults.drain.eviction import DEFAULT_GRACE_SECONDS, MARGIN_SECONDS
 from steps.drills.faults.fault import FaultContext
-from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
 
 POLL_SECONDS = 1.0
 WHOLE_SECONDS = 300.0

@@ -13,10 +13,11 @@ from datetime import UTC, datetime
 from typing import Any
 
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
-from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.catalog.origin import origin_fields
-from steps.backups.dump_format.layout import InvalidDump, backup_prefix, dumps
+from steps.backups.documents import InvalidDump, dumps
+from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.limits import with_second_password
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.kube.api import Object
@@ -25,12 +26,12 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.default_encryption import require_default_encryption
 from steps.clients.s3.settings import Settings
-from steps.cluster.client import BACKUPS, CLUSTER_LABEL, Kube
-from steps.cluster.events.status import read_group_events
-from steps.cluster.operator import mysqlbackup
-from steps.cluster.operator.accounts import FIXED_NAMES, internal_names, names_in_secrets
-from steps.cluster.operator.mysqlbackup import MySQLBackupStatus, secret_name
-from steps.cluster.topology import Topology
+from steps.cluster.model.client import BACKUPS, CLUSTER_LABEL, Kube
+from steps.cluster.operations import mysqlbackup
+from steps.cluster.operations.mysqlbackup import MySQLBackupStatus, secret_name
+from steps.cluster.state.events import read_group_events
+from steps.cluster.state.operator.accounts import FIXED_NAMES, internal_names, names_in_secrets
+from steps.cluster.state.topology import Topology
 from steps.core.errors import BadParameters, StepError, Temporary, TimedOut
 from steps.core.log import log
 from steps.runbooks.backup.catch_up import CatchUp

@@ -20,9 +20,9 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import BACKUPS, Kube
-from steps.cluster.operator.mysqlbackup import MySQLBackupStatus
-from steps.cluster.topology import Topology
+from steps.cluster.model.client import BACKUPS, Kube
+from steps.cluster.operations.mysqlbackup import MySQLBackupStatus
+from steps.cluster.state.topology import Topology
 from steps.core import polling
 from steps.core.errors import StepError, TimedOut
 from steps.core.log import log

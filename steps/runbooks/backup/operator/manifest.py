@@ -13,11 +13,12 @@ from typing import IO, Any, cast
 
 import zstandard
 
-from steps.backups.catalog.data_time import Freshness
-from steps.backups.catalog.manifest import MANIFEST, File, Manifest
+from steps.backups.documents import InvalidDump
 from steps.backups.dump_format import layout
-from steps.backups.dump_format.layout import ENTRY, SUFFIX, InvalidDump, chunk_length
+from steps.backups.dump_format.freshness import Freshness
+from steps.backups.dump_format.layout import ENTRY, SUFFIX, chunk_length
 from steps.backups.dump_format.limits import inexact_accounts, inexact_columns
+from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format.metadata import RestorePlan, read_plan
 from steps.backups.dump_format.source import S3Source, Source, Stream, read_all
 from steps.backups.dump_format.source_settings import SourceSettings

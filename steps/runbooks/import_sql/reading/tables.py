@@ -14,8 +14,8 @@ from steps.runbooks.import_sql.reading.text import Text
 
 CONVERTED_ENGINES = ("MYISAM", "ARIA", "MEMORY", "HEAP", "ARCHIVE", "CSV", "TOKUDB", "ROCKSDB")
 _REMOVED_OPTIONS = ("PAGE_CHECKSUM", "TRANSACTIONAL", "PAGE_COMPRESSED", "PAGE_COMPRESSION_LEVEL", "TABLESPACE")
-_KEYS = ("PRIMARY", "UNIQUE", "KEY", "INDEX", "FULLTEXT", "SPATIAL")
-_NOT_A_COLUMN = (*_KEYS, "CONSTRAINT", "FOREIGN", "CHECK")
+KEYS = ("PRIMARY", "UNIQUE", "KEY", "INDEX", "FULLTEXT", "SPATIAL")
+NOT_A_COLUMN = (*KEYS, "CONSTRAINT", "FOREIGN", "CHECK")
 _MARIADB_TYPES = ("UUID", "INET4", "INET6")
 _CURRENT_TIME = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
 _UCA1400 = re.compile(r"(?:(\w+?)_)?uca1400\w*_(a[is])_(c[is])", re.IGNORECASE)
@@ -55,9 +55,9 @@ def adapt_create(text: Text, survey: Survey) -> None:
     if pairs & {("SYSTEM", "VERSIONING"), ("PERIOD", "FOR"), ("NEXTVAL", "(")}:
         raise BadFile("MySQL does not have sequences, periods or system versioning. Remove them from the table")
     for column in columns.split():
-        if column.peek().word not in _NOT_A_COLUMN:
+        if column.peek().word not in NOT_A_COLUMN:
             _adapt_column(text, column, survey)
-    _adapt_options(text, body, survey)
+    adapt_options(text, body, survey)
 
 
 def adapt_constraint_names(text: Text, table: Name, owners: dict[tuple[str, ...], Name], survey: Survey) -> None:
@@ -93,7 +93,7 @@ def _adapt_column(text: Text, column: Cursor, survey: Survey) -> None:
         survey.adapt("default value written as an expression")
 
 
-def _adapt_options(text: Text, options: Cursor, survey: Survey) -> None:
+def adapt_options(text: Text, options: Cursor, survey: Survey) -> None:
     while options:
         before = options.peek(-1)
         first = options.take()
@@ -124,7 +124,7 @@ def definition(create: Text) -> Definition:
 
 def visible_columns(create: Text) -> list[str]:
     items = create.cursor.rest().group().split()
-    columns = (item for item in items if item.peek().word not in _NOT_A_COLUMN)
+    columns = (item for item in items if item.peek().word not in NOT_A_COLUMN)
     return [column.tokens[0].value.lower() for column in columns if column.take() and not column.skip_to("INVISIBLE")]
 
 

@@ -8,8 +8,8 @@ from steps.backups.loading.rows import Target
 from steps.clients.kube.api import own_namespace
 from steps.clients.kube.errors import Forbidden
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
-from steps.cluster.topology import server_addresses
+from steps.cluster.model import client
+from steps.cluster.state.topology import server_addresses
 from steps.core.errors import BadParameters, Refused
 from steps.runbooks.import_sql.script.server import Scratch, scratch_on_demand
 

@@ -8,18 +8,18 @@ from typing import NamedTuple
 
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
-from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.primary import find_primary
 from steps.backups.scratch import cluster as scratch_cluster
 from steps.backups.scratch.dump import RunDump
 from steps.backups.scratch.likeness import copy_settings
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.clients.mysql.connection import Connection, query, session
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
 from steps.cluster.locks import journal
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.options import RunOptions
+from steps.cluster.model import client
+from steps.cluster.model.options import RunOptions
 from steps.core.declare import step
 from steps.core.errors import StepError
 from steps.core.log import log

@@ -11,18 +11,18 @@ from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.row_reader import TableSource
 from steps.backups.dump_format.server_schema import Selection, read_enabled_events, read_schemas
 from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.missing import NOT_VITAL, MissingObjects, read_missing
 from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
 from steps.backups.loading.tables import load_tables
+from steps.backups.restoring.load import restore_from
 from steps.backups.swap.programs import alter_schema
 from steps.backups.swap.staging import TemporaryNames, create_schema_statement, live_name, staged_plan
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.tokens import Name
-from steps.cluster.restores.state import SCHEMA, STAGING_PHASES, Restore
+from steps.cluster.state.restores.state import SCHEMA, STAGING_PHASES, Restore
 from steps.core.errors import Refused, StepError
-from steps.core.report.text import join_names
+from steps.core.text import join_names
 from steps.runbooks.import_sql.reading.model import Key, RawStatement, Survey, key_of
 from steps.runbooks.import_sql.script.adapt import adapt_table
 from steps.runbooks.import_sql.script.needs import Needs

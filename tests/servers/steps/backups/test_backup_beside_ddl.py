@@ -15,13 +15,13 @@ from steps.backups.dumping import primary_lock, watchdog, workers
 from steps.backups.dumping.snapshot import take_snapshot
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.backups.encryption import Keyring
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.backups.physical import monitor
 from steps.backups.physical.protocol import Stage
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.topology import majority_topology, read_views
+from steps.cluster.state.topology import majority_topology, read_views
 from steps.core.errors import Temporary
 from steps.core.rate_limit import RateLimiter
 from steps.runbooks.backup.operator.job import protect_members

@@ -10,7 +10,7 @@ import pytest
 
 from steps.backups.catalog.json_head import head_of
 from steps.backups.catalog.listing import HEAD_BYTES, find_backup, finished_backups, read_catalog
-from steps.backups.catalog.manifest import File, Manifest
+from steps.backups.dump_format.manifest import File, Manifest
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import BadParameters, StepError
 from tests.help.server_fixtures import cleared_bucket as cleared_bucket  # Imported as a pytest fixture.

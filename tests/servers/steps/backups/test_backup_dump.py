@@ -17,14 +17,14 @@ import mysql.connector
 import pytest
 import zstandard
 
-from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dump_format import ddl_writer, layout
 from steps.backups.dump_format.layout import backup_prefix, chunk_length
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.reread import reread_chunk
 from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import query, quoted
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.topology import majority_topology, read_views
+from steps.cluster.state.topology import majority_topology, read_views
 from steps.runbooks.backup.step import back_up
 from tests.help.backups.sample_dump import SAMPLE_DUMP
 from tests.help.backups.server import unique_cluster

@@ -15,15 +15,15 @@ from typing import Any
 import pytest
 
 from steps.backups.catalog.listing import read_catalog
-from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import FolderSource, S3Source, Source
 from steps.backups.dumping.memory import plan_memory
 from steps.backups.encryption import Key, Keyring
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3 import retry
 from steps.clients.s3.bucket import Bucket

@@ -16,8 +16,8 @@ from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import Keyring
 from steps.backups.loading import json_documents, rows
 from steps.backups.loading.chunk_stream import DamagedChunk
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.runbooks.backup.step import BackupJob, back_up
 from steps.runbooks.verify_backup.content import compare_tables
 from tests.help.backups.binlogs import sql

@@ -14,7 +14,7 @@ from steps.backups.dumping.watchdog import read_waiters
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.topology import majority_topology, read_views
+from steps.cluster.state.topology import majority_topology, read_views
 from steps.core.errors import StepError
 from steps.runbooks.backup import catch_up
 from steps.runbooks.backup.operator import backup as operator_backup

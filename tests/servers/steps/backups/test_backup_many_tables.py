@@ -12,8 +12,8 @@ from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
 from steps.backups.dumping import primary_lock, table_versions, watchdog
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.runbooks.backup.step import back_up

@@ -11,12 +11,12 @@ from typing import Any
 
 import pytest
 
-from steps.backups.catalog.manifest import Manifest
 from steps.backups.dump_format.layout import backup_prefix, escape
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError

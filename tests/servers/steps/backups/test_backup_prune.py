@@ -13,8 +13,8 @@ import pytest
 
 from steps.backups.catalog.leases import active_leases, read_lease
 from steps.backups.catalog.listing import find_backup, read_catalog
-from steps.backups.catalog.manifest import File, Manifest
 from steps.backups.catalog.retention import RetentionRules
+from steps.backups.dump_format.manifest import File, Manifest
 from steps.backups.dumping.writer import BackupWriter
 from steps.backups.encryption import Cipher, Key, Keyring
 from steps.backups.pruning.removal import PrunePlan, apply, finish_removals, remove

@@ -19,11 +19,11 @@ from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, query, session
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.config import partial_revokes
+from steps.cluster.operations import partial_revokes
 from steps.runbooks.backup.step import back_up
 from tests.help.backups.server import alone, unique_cluster
 from tests.help.mysql.group import MEMBER, ROOT, Server

@@ -20,9 +20,9 @@ import pytest
 import zstandard
 
 from steps.backups.catalog.listing import finished_backups
-from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.reread import reread_chunk
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dumping import dump, watchdog
@@ -32,7 +32,7 @@ from steps.backups.dumping.snapshot import take_snapshot
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.restores.scope import read_existing_objects
+from steps.cluster.state.restores.scope import read_existing_objects
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.runbooks.backup.step import back_up
 from tests.help import PROJECT
@@ -270,7 +270,7 @@ sys.path.insert(0, {folder!r})
 from steps.runbooks.backup.step import back_up
 from steps.backups.dump_format.server_schema import Selection
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
+from steps.cluster.model import client
 import kubernetes.client, kubernetes.dynamic
 from tests.help.backups.server import alone
 from tests.help.mysql.group import ROOT

@@ -14,8 +14,8 @@ from steps.backups.catalog.listing import Backup, Catalog, Verification
 from steps.clients.kube.errors import Unreachable
 from steps.clients.kube.workflows import INSTANCE_LABEL
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import Kube
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.advice import take_offered
 from steps.core.errors import BadParameters, Temporary
 from steps.orchestration.schedules.start import (

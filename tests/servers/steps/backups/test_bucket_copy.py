@@ -11,12 +11,12 @@ from steps.backups.binlogs.archive.bundles import bundle_key, write_bundle
 from steps.backups.binlogs.archive.documents import DamagedArchive, iso
 from steps.backups.binlogs.archive.layout import Archive, archives_of
 from steps.backups.catalog.listing import find_backup
-from steps.backups.catalog.manifest import File, Manifest
+from steps.backups.dump_format.manifest import File, Manifest
 from steps.backups.physical.seeding.choice import NewCluster
 from steps.backups.pruning.binlogs import prune_binlogs
 from steps.backups.recovery import target as recovery_target
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
+from steps.cluster.model import client
 from steps.core.errors import StepError
 from steps.runbooks.restore import find_backup as find_step
 from steps.runbooks.restore import request

@@ -11,11 +11,11 @@ import pytest
 
 from steps.backups.binlogs.archive.documents import Piece, decode
 from steps.backups.catalog.listing import find_backup
-from steps.backups.catalog.manifest import MANIFEST, Manifest
-from steps.backups.loading.load import restore_from
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.loading.rows import Target
 from steps.backups.recovery import target as recovery_target
 from steps.backups.recovery.run import recover
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed

@@ -22,7 +22,7 @@ from steps.backups.pruning.removal import apply
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.backups.status.backups import backup_status, judge_backups
 from steps.clients.s3.retry import StorageFull
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import StepError
 from steps.runbooks.backup import base_choice
 from steps.runbooks.prune_backups.step import make_plan

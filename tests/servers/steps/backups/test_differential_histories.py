@@ -9,7 +9,7 @@ import pytest
 
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.encryption import Keyring
-from steps.cluster.topology import Member, Topology
+from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError
 from steps.runbooks.backup.step import back_up
 from tests.help import PROJECT

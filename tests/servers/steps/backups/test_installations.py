@@ -10,15 +10,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.backups.binlogs.replay.plan import RecoveryTarget
+from steps.backups.binlogs.recovery_plan import RecoveryTarget
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.origin import origin_fields
 from steps.backups.pruning.record import PruneRecord, record_key
 from steps.backups.recovery.target import find_plan
 from steps.clients.kube import installation
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
-from steps.cluster.resource import Cluster
+from steps.cluster.model import client
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import BadParameters, Refused
 from steps.runbooks.prune_backups.step import ANNOTATION, prune_backups
 from tests.help.cluster.installation import US, in_our_pod

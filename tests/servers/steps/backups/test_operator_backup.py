@@ -16,24 +16,24 @@ import pytest
 
 from steps.backups.catalog.foreign_dumps import find_foreign, is_foreign, log_disabled_events
 from steps.backups.catalog.listing import find_backup
-from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import FolderSource
 from steps.backups.dumping.watchdog import SnapshotLost
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import Credentials, query, session
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.settings import Settings
-from steps.cluster import client
-from steps.cluster._backup_lock import backup_lock_holders
-from steps.cluster.client import Kube
-from steps.cluster.operator import mysqlbackup
-from steps.cluster.operator.accounts import names_in_secrets
-from steps.cluster.topology import read_topology
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.operations import mysqlbackup
+from steps.cluster.state.activity.backup_lock import backup_lock_holders
+from steps.cluster.state.operator.accounts import names_in_secrets
+from steps.cluster.state.topology import read_topology
 from steps.core.errors import BadParameters, StepError, TimedOut
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.operator import manifest as operator_manifest

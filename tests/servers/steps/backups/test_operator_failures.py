@@ -7,11 +7,12 @@ from dataclasses import replace
 import pytest
 
 from steps.backups.catalog.listing import OPERATOR_REQUESTS, read_catalog
-from steps.backups.catalog.manifest import MANIFEST
-from steps.backups.dump_format.layout import DONE, InvalidDump, backup_prefix
+from steps.backups.documents import InvalidDump
+from steps.backups.dump_format.layout import DONE, backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.clients.kube.errors import NotFound
 from steps.clients.s3.settings import Settings
-from steps.cluster.operator import mysqlbackup
+from steps.cluster.operations import mysqlbackup
 from steps.core.errors import StepError
 from steps.runbooks.backup.operator.backup import OperatorBackupRequest, Timeouts, _create, back_up
 from tests.help.backups.sample_dump import SAMPLE_DUMP

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 import zstandard
 
-from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.layout import DONE, INSTANCE, backup_prefix, parse_chunk_name
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import FolderSource, S3Source
 from steps.clients.s3.bucket import Bucket

@@ -11,9 +11,9 @@ import mysql.connector
 import pytest
 
 from steps.backups.catalog.listing import find_backup, read_catalog
-from steps.backups.catalog.manifest import MANIFEST, NotADump
 from steps.backups.catalog.retention import Decision
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST, NotADump
 from steps.backups.encryption import MAGIC
 from steps.backups.physical import monitor, playback, protocol
 from steps.backups.physical.donor import serve
@@ -24,7 +24,7 @@ from steps.backups.physical.seeding.seed import BACKUP_ANNOTATION
 from steps.backups.physical.unpack import unpack
 from steps.backups.status.backups import backup_status
 from steps.clients.mysql.connection import query, session
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused, StepError, Temporary
 from steps.runbooks.backup.decrypt import FolderTarget, decrypt_files
 from steps.runbooks.restore.find_backup import find_backup as find_step
@@ -134,7 +134,7 @@ def test_unfinished_restore_is_not_continued_for_another_source(stored, bucket, 
     name = stored.manifest.name
     begun = Cluster(metadata={"annotations": {BACKUP_ANNOTATION: name}}, spec={})
     kube = SimpleNamespace(namespace="tiphys", find=lambda *_: begun, find_cluster=lambda _: begun)
-    monkeypatch.setattr("steps.cluster.client.connect", lambda _: kube)
+    monkeypatch.setattr("steps.cluster.model.client.connect", lambda _: kube)
     monkeypatch.setattr("steps.runbooks.restore.step.on_primary", lambda *_: sys.exit(f"continued {name}"))
     monkeypatch.setattr(
         "steps.runbooks.restore.find_backup._physical_outputs", lambda *_, **__: sys.exit(f"continued {name}")

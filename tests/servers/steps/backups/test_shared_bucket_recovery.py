@@ -7,7 +7,7 @@ import pytest
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog.listing import NAMESPACE_FIELD, find_backup, read_catalog
-from steps.backups.catalog.manifest import Manifest
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.loading.rows import Target
 from steps.backups.recovery.run import recover
 from steps.clients.s3.bucket import Upload

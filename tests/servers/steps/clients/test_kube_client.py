@@ -18,9 +18,9 @@ from steps.clients.kube.errors import (
     Unreachable,
     error_for_status,
 )
-from steps.cluster import client
-from steps.cluster.client import Kube
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.core.errors import BadParameters, Temporary
 from tests.help.local.apiserver import ApiServer
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from steps.clients.kube.cordon import ANNOTATION, Cordon, cordon, cordons_of_namespace, is_cordoned, read, release
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core.errors import Refused
 from tests.help.killing import Killed
 

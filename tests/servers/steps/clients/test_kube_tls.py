@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from steps.clients.kube.errors import Unreachable
-from steps.cluster import client
+from steps.cluster.model import client
 
 PEM = serialization.Encoding.PEM
 

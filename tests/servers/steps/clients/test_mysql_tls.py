@@ -15,12 +15,12 @@ from cryptography.hazmat.primitives import hashes, serialization
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, require_verified_router, session
 from steps.clients.mysql.tls import VARIABLE, Trust, host_names, is_required
-from steps.cluster import tls
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.spec import scratch_tls
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
-from steps.cluster.topology import read_topology
+from steps.cluster.model import tls
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.spec import scratch_tls
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
+from steps.cluster.state.topology import read_topology
 from steps.core.errors import BadParameters, Refused, StepError
 from tests.help.local.apiserver import object_of
 from tests.help.local.platform import own_subnet

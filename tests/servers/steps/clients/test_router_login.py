@@ -7,7 +7,7 @@ from contextlib import contextmanager
 import pytest
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
-from steps.cluster.spec import scratch_tls
+from steps.cluster.model.spec import scratch_tls
 from steps.core.errors import StepError
 from steps.core.threads import start_daemon
 from tests.help.cluster.group_cluster import run

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, WORKFLOW_ATTRIBUTE, query, session
-from steps.cluster._activity.model import Owner
-from steps.cluster._activity.read import POLL_SECONDS, read_member
-from steps.cluster.topology import Member
+from steps.cluster.state.activity.model import Owner
+from steps.cluster.state.activity.read import POLL_SECONDS, read_member
+from steps.cluster.state.topology import Member
 from steps.core.polling import poll
 from tests.help.cluster.group_cluster import run
 from tests.help.local.platform import own_subnet

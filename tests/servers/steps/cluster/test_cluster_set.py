@@ -4,17 +4,17 @@ import signal
 
 import pytest
 
-from steps.backups.loading.primary import find_primary
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding import recipient
+from steps.backups.restoring.primary import find_primary
 from steps.clients.mysql.connection import session
-from steps.cluster.cluster_set import ClusterSet, read_cluster_set, require_writable
-from steps.cluster.health.read_facts import read_facts
-from steps.cluster.operator.accounts import foreign_accounts
-from steps.cluster.operator.names import METADATA
-from steps.cluster.restarts.set_primary import require_settled
-from steps.cluster.topology import read_topology
-from steps.cluster.waiting import read_settled_cluster
+from steps.cluster.model.operator.names import METADATA
+from steps.cluster.operations.restarts.set_primary import require_settled
+from steps.cluster.state.cluster_set import ClusterSet, read_cluster_set, require_writable
+from steps.cluster.state.facts.read_facts import read_facts
+from steps.cluster.state.operator.accounts import foreign_accounts
+from steps.cluster.state.topology import read_topology
+from steps.cluster.state.waiting import read_settled_cluster
 from steps.compat.rolling_restart import refusals as restart_refusals
 from steps.core.errors import Refused, StepError, Temporary
 from steps.drills import guards

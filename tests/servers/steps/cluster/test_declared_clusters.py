@@ -8,10 +8,10 @@ from types import SimpleNamespace
 import pytest
 
 from steps.clients.kube.errors import error_for_status
-from steps.cluster.client import Kube
-from steps.cluster.cluster_set import ClusterSet
-from steps.cluster.policy.declared import read_declarations, with_declared
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.declared import read_declarations, with_declared
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.cluster_set import ClusterSet
 from steps.core.errors import FoundCritical, Refused
 from steps.drills import guards
 from steps.drills.faults.registry import get_fault

@@ -11,14 +11,14 @@ from steps.backups.dump_format import server_schema
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import S3Source
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding import recipient
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import Credentials, query, session
 from steps.clients.s3.settings import Settings
 from steps.cluster.health.accounts import check_accounts
-from steps.cluster.operator.accounts import create_admin_statements, names_in_secrets, revoke_foreign_access
-from steps.cluster.operator.mysqlbackup import new_mysqlbackup
+from steps.cluster.operations.mysqlbackup import new_mysqlbackup
+from steps.cluster.state.operator.accounts import create_admin_statements, names_in_secrets, revoke_foreign_access
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.verify_backup.compare import CompareOptions
 from steps.runbooks.verify_backup.content import compare_names

@@ -4,7 +4,7 @@ import mysql.connector
 import pytest
 
 from steps.clients.mysql.connection import query
-from steps.cluster.function_calls import missing_call_warnings, missing_calls, read_programs
+from steps.cluster.state.function_calls import missing_call_warnings, missing_calls, read_programs
 
 BODIES = [
     "DO gone(1)",

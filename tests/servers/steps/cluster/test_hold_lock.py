@@ -9,11 +9,11 @@ from unittest.mock import ANY, Mock
 import pytest
 
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.locks.hold import hold_lock
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Refused, StepError, Temporary
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import FAULTS

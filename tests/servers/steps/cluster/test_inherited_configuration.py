@@ -2,10 +2,10 @@
 
 import pytest
 
-from steps.cluster.config._inherited import inherit_configuration
-from steps.cluster.health._components import judge_components
-from steps.cluster.health.read_servers import PERSISTED_SQL, read_servers
-from steps.cluster.topology import read_topology, server_addresses
+from steps.cluster.health.config_drift import judge_components
+from steps.cluster.operations.inherited_config import inherit_configuration
+from steps.cluster.state.facts.read_servers import PERSISTED_SQL, read_servers
+from steps.cluster.state.topology import read_topology, server_addresses
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import make_cluster
 from tests.help.local.platform import own_subnet

@@ -10,14 +10,16 @@ import pytest
 
 from steps.backups.dumping.watchdog import read_waiters
 from steps.clients.mysql.connection import query, session
-from steps.cluster import join_guard, join_guard_event
-from steps.cluster.events.status import read_group_events
 from steps.cluster.health.join_guard import check_join_guard
-from steps.cluster.join_guard import LAST_CERTIFIED_SQL, STATEMENT, guarding_joins
-from steps.cluster.join_guard_event import read_guard_event, reconcile_guard_events
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.topology import read_topology
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.operations import join_guard, join_guard_event
+from steps.cluster.operations.join_guard import guarding_joins
+from steps.cluster.operations.join_guard_event import reconcile_guard_events
+from steps.cluster.state import join_guard as guard_sql
+from steps.cluster.state.events import read_group_events
+from steps.cluster.state.join_guard import LAST_CERTIFIED_SQL, STATEMENT, read_guard_event
+from steps.cluster.state.topology import read_topology
 from steps.core.declare import TargetOptions
 from steps.core.errors import StepError
 from steps.core.runbook import Declaration, Disruption, declarations
@@ -270,8 +272,8 @@ def test_polling_stays_out_of_the_query_logs(kube, group, capsys):
 @pytest.mark.variation
 @pytest.mark.both_versions
 def test_event_reacts_to_a_tagged_transaction_without_its_periodic_check(kube, group, monkeypatch):
-    assert "polls = 20" in join_guard_event._BODY
-    monkeypatch.setattr(join_guard_event, "_BODY", join_guard_event._BODY.replace("polls = 20", "FALSE"))
+    assert "polls = 20" in guard_sql._BODY
+    monkeypatch.setattr(guard_sql, "_BODY", guard_sql._BODY.replace("polls = 20", "FALSE"))
     eventually(lambda: sql(group[0], "SELECT IS_FREE_LOCK('tiphys.join_guard')") == [(1,)])
     with with_events(kube):
         loop = wait_for_loop(group[0])
@@ -290,7 +292,7 @@ def test_event_of_an_earlier_release_counts_as_a_guard_and_is_replaced(kube, gro
         return {read_guard_event(member, ROOT).is_current for member in read_topology(kube, "demo").members}
 
     released = (PROJECT / "tests/data/join-guard-0.5.0.sql").read_text()
-    monkeypatch.setattr(join_guard_event, "_definition", lambda _: released)
+    monkeypatch.setattr(join_guard_event, "event_definition", lambda _: released)
     tag(group[0])
     with with_events(kube):
         monkeypatch.undo()
@@ -329,7 +331,7 @@ def test_event_whose_definer_was_dropped_is_replaced(kube, group):
     [server] = [each for each in group if each.address == primary.address]
     try:
         eventually(lambda: not reconcile_guard_events(kube, "demo"))
-        sql(server, "SET sql_log_bin = OFF", f"ALTER DEFINER = dropped EVENT {join_guard.EVENT} ENABLE")
+        sql(server, "SET sql_log_bin = OFF", f"ALTER DEFINER = dropped EVENT {guard_sql.EVENT} ENABLE")
         assert not read_guard_event(primary, ROOT).guards_group
         eventually(lambda: not reconcile_guard_events(kube, "demo"))
         assert read_guard_event(primary, ROOT).guards_group

@@ -10,12 +10,12 @@ import mysql.connector
 import pytest
 
 from steps.clients.mysql.connection import Credentials, query, session
-from steps.cluster.health import read_facts
-from steps.cluster.health.facts import Facts
 from steps.cluster.health.finding import health
-from steps.cluster.health.read_facts import KEYLESS_SQL, read_route
-from steps.cluster.topology import QUEUES_SQL, Topology, executed_gtids, majority_topology, read_views
-from steps.cluster.write_check import prove_write
+from steps.cluster.operations.write_check import prove_write
+from steps.cluster.state.facts import read_facts
+from steps.cluster.state.facts.read_facts import KEYLESS_SQL, read_route
+from steps.cluster.state.facts.values import Facts
+from steps.cluster.state.topology import QUEUES_SQL, Topology, executed_gtids, majority_topology, read_views
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import Progress
 from steps.orchestration.inspection.judge import judge_facts

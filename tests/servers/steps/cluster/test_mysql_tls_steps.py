@@ -12,10 +12,10 @@ import pytest
 from steps.backups.scratch.cluster import create_or_resume
 from steps.clients.mysql.connection import SERVER_PORT, session
 from steps.clients.mysql.tls import SETTING, VARIABLE
-from steps.cluster.client import Kube
-from steps.cluster.credentials import root_credentials
-from steps.cluster.operator.accounts import account_for
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.state.operator.accounts import account_for
 from steps.core.errors import Refused, StepError
 from steps.runbooks.archive_binlogs.account import create_account
 from steps.runbooks.check_all_clusters.step import check_all_clusters

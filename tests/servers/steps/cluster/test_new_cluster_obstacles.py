@@ -5,9 +5,15 @@ import yaml
 
 from steps.backups.scratch.cluster import create_or_resume, scratch_name
 from steps.backups.scratch.records import VerificationRequest
-from steps.cluster.client import CLUSTER_LABEL, Kube
-from steps.cluster.operator.startup import Obstacle, StartupWatch, correction_advice, explaining_startup, read_obstacles
-from steps.cluster.spec.innodbcluster import ClusterRequest
+from steps.cluster.model.client import CLUSTER_LABEL, Kube
+from steps.cluster.model.spec.innodbcluster import ClusterRequest
+from steps.cluster.operations.creation.startup import (
+    Obstacle,
+    StartupWatch,
+    correction_advice,
+    explaining_startup,
+    read_obstacles,
+)
 from steps.core.errors import BadParameters, Refused, TimedOut
 from steps.core.polling import poll
 from steps.runbooks.deploy_cluster.step import DeployOptions, create_or_update, deploy_cluster

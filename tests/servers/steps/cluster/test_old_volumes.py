@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from steps.cluster.client import Kube
-from steps.cluster.operator.old_volumes import describe_old_data, leftover_claims, unused_claims
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.operations.creation.old_volumes import describe_old_data, leftover_claims, unused_claims
 
 USUAL = ClusterRequest(3, 2)
 

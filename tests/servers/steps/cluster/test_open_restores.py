@@ -6,11 +6,11 @@ from steps.backups.loading import state as restore_state
 from steps.backups.recovery import run as recovery
 from steps.backups.status.binlog_checks import judge_recovery
 from steps.clients.mysql.connection import SERVER_PORT, query, session
-from steps.cluster.health.facts import OpenRestore
-from steps.cluster.health.read_facts import open_restores
-from steps.cluster.health.read_servers import read_server
-from steps.cluster.restores.recovery import CHANNEL, RecoveryState
-from steps.cluster.restores.state import LOCK
+from steps.cluster.state.facts.read_facts import open_restores
+from steps.cluster.state.facts.read_servers import read_server
+from steps.cluster.state.facts.values import OpenRestore
+from steps.cluster.state.restores.recovery import CHANNEL, RecoveryState
+from steps.cluster.state.restores.state import LOCK
 from tests.help.mysql.group import ROOT, Server
 
 

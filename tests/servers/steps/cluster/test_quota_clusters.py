@@ -10,9 +10,9 @@ import pytest
 from steps.backups.scratch.cluster import create_or_resume, scratch_name
 from steps.backups.scratch.records import VerificationRequest
 from steps.clients.kube.api import Object
-from steps.cluster.client import Kube
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.spec.source import SourceSpec
 from steps.runbooks.deploy_cluster.step import create_or_update
 from steps.runbooks.restore import create_copy
 from tests.help.drills.journal import make_book

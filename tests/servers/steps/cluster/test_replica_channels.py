@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from steps.cluster.cluster_set import cluster_set_of
-from steps.cluster.health._replicas import check_replicas
-from steps.cluster.topology import read_topology
-from steps.cluster.waiting import read_cluster
+from steps.cluster.health.replicas import check_replicas
+from steps.cluster.state.cluster_set import cluster_set_of
+from steps.cluster.state.topology import read_topology
+from steps.cluster.state.waiting import read_cluster
 from tests.help.cluster.group_cluster import make_cluster
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT

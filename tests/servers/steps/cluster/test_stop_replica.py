@@ -5,8 +5,8 @@ import pytest
 from steps.backups.dumping.primary_lock import block_ddl
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster.restores.recovery import CHANNEL, has_channel, remove_channel
-from steps.cluster.topology import Member
+from steps.cluster.state.restores.recovery import CHANNEL, has_channel, remove_channel
+from steps.cluster.state.topology import Member
 from steps.core.errors import Temporary
 from tests.help.mysql.group import ROOT
 

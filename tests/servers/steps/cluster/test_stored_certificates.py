@@ -5,9 +5,9 @@ from datetime import timedelta
 import pytest
 
 from steps.clients.mysql.tls import VARIABLE
-from steps.cluster.health._certificates import check_certificates
-from steps.cluster.health.read_servers import read_servers
-from steps.cluster.spec import scratch_tls
+from steps.cluster.health.certificates import check_certificates
+from steps.cluster.model.spec import scratch_tls
+from steps.cluster.state.facts.read_servers import read_servers
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.tls import present as present  # Imported as a pytest fixture.

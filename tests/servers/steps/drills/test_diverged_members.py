@@ -11,11 +11,11 @@ from steps.backups.status.divergence import diverged_findings
 from steps.clients.mysql.binlog import recent_commits
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import ledger as ledger_table
-from steps.cluster.divergence import compare_members
-from steps.cluster.health.divergence import judge_divergence
-from steps.cluster.topology import read_topology
-from steps.cluster.waiting import read_cluster
+from steps.cluster.health.data import judge_divergence
+from steps.cluster.state import ledger as ledger_table
+from steps.cluster.state.divergence import compare_members
+from steps.cluster.state.topology import read_topology
+from steps.cluster.state.waiting import read_cluster
 from steps.core.errors import BadParameters, Refused
 from steps.drills.faults.registry import FAULTS
 from steps.drills.guards import read_facts, refusals

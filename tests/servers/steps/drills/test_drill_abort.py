@@ -17,17 +17,17 @@ import pytest
 from steps.clients.kube.api import ExecResult, Object
 from steps.clients.kube.errors import Unreachable
 from steps.clients.mysql.connection import close, query
-from steps.cluster.client import Kube
 from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
-from steps.cluster.policy.settings import SETTINGS
-from steps.cluster.resource import Cluster
-from steps.cluster.topology import Topology, majority_topology, read_views
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.settings import SETTINGS
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.topology import Topology, majority_topology, read_views
 from steps.core.errors import Refused
 from steps.core.termination import stop_on_sigterm
 from steps.drills import run
+from steps.drills.facts import DrillFacts
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import FAULTS
-from steps.drills.guards import DrillFacts
 from steps.drills.measurement import Measurement
 from steps.drills.options import DrillParameters
 from steps.drills.report.result import evaluate

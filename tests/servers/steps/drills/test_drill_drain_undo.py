@@ -15,9 +15,9 @@ import pytest
 
 from steps.clients.kube import cordon
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
-from steps.cluster.policy import approved_plan
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy import approved_plan
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.outputs import UNCHANGED
 from steps.drills.faults.drain.fault import DrainNode, uncordon_all
@@ -337,7 +337,7 @@ def test_reap_uncordons_the_nodes_of_deleted_workflows(kube: Kube) -> None:
 
 KILLED = """
 import os, signal, sys
-from steps.cluster.client import Kube, connect
+from steps.cluster.model.client import Kube, connect
 from steps.clients.kube.cordon import Cordon, cordon
 from steps.cluster.locks import cluster_lock
 from steps.orchestration.rollback import step as undo

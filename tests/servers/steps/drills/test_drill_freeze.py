@@ -10,7 +10,7 @@ import pytest
 
 from steps.clients.kube.api import ExecResult, Object
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, ServerProcess
 from steps.drills.faults.fault import FaultContext

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
+from steps.cluster.model import client
 from steps.drills import measurement as measurements
 from steps.drills.measurement import Measurement, save_outputs
 from steps.drills.report.step import drill_report, late_report

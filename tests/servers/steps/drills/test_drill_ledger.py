@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import close
-from steps.cluster import ledger as ledger_table
+from steps.cluster.state import ledger as ledger_table
 from steps.drills.workload import write_clients
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.clock import Clock, Heartbeat

@@ -13,8 +13,8 @@ import pytest
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Credentials
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
+from steps.cluster.model.client import Kube
 from steps.core.errors import Refused, StepError
 from steps.drills.faults import partition
 from steps.drills.faults.evidence import Evidence, Target

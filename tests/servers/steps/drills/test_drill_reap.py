@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from steps.clients.kube import cordon
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.model.client import Kube
 from steps.core.errors import BadParameters, StepError
 from steps.orchestration.rollback import step as undo
 from steps.runbooks.reap.step import reap

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from steps.clients.kube import cordon
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
+from steps.cluster.model.client import Kube
 from steps.core.errors import Temporary
 from steps.core.polling import Clock, use_clock
 from steps.drills.faults.fault import Fault, FaultContext

@@ -7,7 +7,7 @@ import pytest
 from mysql.connector.errorcode import ER_OPTION_PREVENTS_STATEMENT
 
 from steps.clients.mysql.connection import query
-from steps.cluster import ledger
+from steps.cluster.state import ledger
 from steps.drills.workload import write_clients
 from steps.drills.workload.attempts import Outcome
 from steps.drills.workload.clock import Clock

@@ -11,7 +11,7 @@ import pytest
 
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core.errors import Temporary
 from steps.drills import abort_limits, sampler
 from steps.drills.abort_limits import KillSwitch

@@ -9,9 +9,9 @@ import pytest
 
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import close, query
-from steps.cluster import ledger as ledger_table
-from steps.cluster.client import Kube
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state import ledger as ledger_table
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.verification import verify
 from steps.drills.workload.write_clients import ClientHistory, ClientRecord

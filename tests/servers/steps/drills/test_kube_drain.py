@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from steps.clients.kube.errors import NotFound
-from steps.cluster import client
-from steps.cluster.client import Kube
+from steps.cluster.model import client
+from steps.cluster.model.client import Kube
 from steps.drills.faults.drain.eviction import Action, Eviction, Policy, decide, describe_remaining, drain, pods_on
 from tests.help.local.pods import Cluster, cluster, pod
 from tests.help.waiting import FastClock, eventually

@@ -9,16 +9,15 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from sensors import tiphys_triggerable
-from steps.clients.kube.workflows import INSTANCE_LABEL
-from steps.cluster import client
+from steps.clients.kube.workflows import INSTANCE_LABEL, arguments_of
 from steps.cluster.locks.hold import hold_lock
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.cluster.topology import Member, Topology
+from steps.cluster.model import client
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import BadParameters, Temporary
 from steps.orchestration.incidents import start as incidents
 from steps.orchestration.incidents.new_primary import notice_new_primary
 from steps.orchestration.incidents.start import INCIDENTS, Incident
-from steps.orchestration.manifest import arguments_of
 from steps.runbooks.dispatch_alerts.step import dispatch_alerts
 from steps.runbooks.dispatch_failure.step import dispatch_failure
 from tests.help.drills.journal import make_book

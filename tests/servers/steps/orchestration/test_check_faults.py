@@ -28,12 +28,13 @@ from steps.backups.status.backups import read_backups
 from steps.clients.kube import cordon
 from steps.clients.mysql import reserved
 from steps.clients.mysql.connection import close, query, session
-from steps.cluster._activity.read import read_group_action
-from steps.cluster.client import Kube
-from steps.cluster.health import read_facts, servers
+from steps.cluster.health import servers
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, health
 from steps.cluster.locks import cluster_lock, multi_primary
-from steps.cluster.login import find_login
+from steps.cluster.model.client import Kube
+from steps.cluster.state.activity.read import read_group_action
+from steps.cluster.state.facts import read_facts
+from steps.cluster.state.login import find_login
 from steps.core.errors import FoundCritical
 from steps.orchestration.diagnosis.diagnose import Diagnosis
 from steps.orchestration.inspection import examine, judge

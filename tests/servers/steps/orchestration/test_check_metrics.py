@@ -9,8 +9,8 @@ import pytest
 
 from steps.backups.status.max_age import read_backup_limit
 from steps.clients.kube.errors import error_for_status
-from steps.cluster.client import Kube
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import FoundCritical, StepError
 from steps.runbooks.check_all_clusters.step import check_all_clusters
 from steps.runbooks.check_cluster import step

@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 import pytest
 from click.testing import CliRunner
 
-from steps.cluster.policy.declaration import BACKUP_SCHEDULE
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.policy.declaration import BACKUP_SCHEDULE
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.orchestration.records import RECORDS
 from steps.orchestration.schedules.backups import start_due_backup
 from steps.runbooks.reap.step import reap

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 import pytest
 from click.testing import CliRunner
 
-from steps.cluster import options as shared
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.policy import approved_plan, protection
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model import options as shared
+from steps.cluster.model.policy import approved_plan, protection
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.declare import MUTEXES, option_field, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.outputs import UNCHANGED

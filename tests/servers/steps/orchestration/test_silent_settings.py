@@ -11,8 +11,8 @@ from click.testing import CliRunner
 
 from steps.backups.status.last_run import check_last_backup
 from steps.cluster.health.declared import judge_declaration
-from steps.cluster.policy.declared import Declarations, with_declared
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
+from steps.cluster.model.labels import BACKUPS_LABEL
+from steps.cluster.model.policy.declared import Declarations, with_declared
 from steps.orchestration.manifest import run_manifest
 from steps.orchestration.schedules.start import select_clusters
 from steps.orchestration.schedules.status import check_schedules

@@ -7,8 +7,8 @@ import pytest
 
 from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.backups.dump_format.source import S3Source
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.binlog.events import CHUNK_BYTES
 from steps.orchestration.standby.changes import Unappliable, changed_data
 from steps.orchestration.standby.replay import Replay

@@ -8,7 +8,7 @@ import shlex
 import pytest
 from click.testing import CliRunner
 
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.runbooks.reap import step as reaping
 from steps.runbooks.reap.dead_letters import LABEL, matches_run, read
 from steps.runbooks.reap.step import reap

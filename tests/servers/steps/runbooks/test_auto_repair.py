@@ -5,13 +5,14 @@ from types import SimpleNamespace
 
 import pytest
 
+from steps.clients.kube.workflows import arguments_of, template_of
 from steps.cluster.locks import cluster_lock
-from steps.cluster.policy.auto_repair import MAX_STORAGE, RUNBOOKS
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.policy.auto_repair import MAX_STORAGE, RUNBOOKS
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.advice import Risk, manual, take_offered
 from steps.core.submission import submit
 from steps.orchestration.auto_repair.start import start_after_check
-from steps.orchestration.manifest import arguments_of, run_manifest, template_of
+from steps.orchestration.manifest import run_manifest
 from steps.orchestration.records import RECORDS
 from steps.runbooks.auto_repair import step
 from tests.help.orchestration.notify import workflow

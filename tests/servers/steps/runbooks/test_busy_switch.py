@@ -14,14 +14,14 @@ from types import SimpleNamespace
 import pytest
 
 from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, query
-from steps.cluster._switching import candidates, pending, quiet, rules
-from steps.cluster._switching.action import GroupAction
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.events.handover import keeping_events
 from steps.cluster.locks import cluster_lock
-from steps.cluster.locks._history import HISTORY_ANNOTATION, HistoryStore
-from steps.cluster.restarts.set_primary import move_primary
-from steps.cluster.topology import read_topology
+from steps.cluster.locks.history import HISTORY_ANNOTATION, HistoryStore
+from steps.cluster.operations.event_handover import keeping_events
+from steps.cluster.operations.restarts.set_primary import move_primary
+from steps.cluster.operations.switching import candidates, pending, quiet, rules
+from steps.cluster.operations.switching.action import GroupAction
+from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.topology import read_topology
 from steps.core.advice import Risk
 from steps.core.errors import Refused, Temporary, TimedOut, VerdictAborted
 from steps.core.threads import start_daemon
@@ -315,7 +315,7 @@ def test_events_resume_after_each_switch_and_before_the_end_of_the_run(kube, gro
 def step_that_blocks_clients(tmp_path: Path):
     """Run switch-primary in a process that finds no quiet moment, and kill it after the block."""
     program = (
-        "from steps.cluster._switching.rules import SwitchRules; SwitchRules.search_seconds = 0;"
+        "from steps.cluster.operations.switching.rules import SwitchRules; SwitchRules.search_seconds = 0;"
         "from steps.cli import main; main()"
     )
     options = [f"--{name}={value}" for name, value in (TARGET | {"to": "demo-0", "transaction-seconds": 200}).items()]

@@ -11,8 +11,8 @@ import pytest
 
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster import client
-from steps.cluster.topology import DIFFERENT_ROWS, read_topology
+from steps.cluster.model import client
+from steps.cluster.state.topology import DIFFERENT_ROWS, read_topology
 from steps.core.errors import BadParameters, FoundCritical, FoundWarning
 from steps.runbooks.compare_members import compare, step, tables, views
 from steps.runbooks.compare_members.applier_hold import applier_hold

@@ -7,8 +7,8 @@ from urllib.parse import unquote, urlsplit
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, quoted, session
-from steps.cluster.client import Kube
-from steps.cluster.operator.accounts import ARCHIVER
+from steps.cluster.model.client import Kube
+from steps.cluster.state.operator.accounts import ARCHIVER
 from steps.core import advice
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.runbooks.create_database import step

@@ -8,13 +8,14 @@ from datetime import UTC, datetime
 
 import pytest
 
-from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import CLUSTER_LABEL
-from steps.cluster.policy.declaration import BACKUP_SCHEDULE, DRILLS, ENVIRONMENT, JOIN_GUARD, PROTECTED
-from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL, ClusterRequest, new_cluster
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.model.client import CLUSTER_LABEL
+from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
+from steps.cluster.model.policy.declaration import BACKUP_SCHEDULE, DRILLS, ENVIRONMENT, JOIN_GUARD, PROTECTED
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.spec.source import SourceSpec
 from steps.core.advice import Risk, take_offered
 from steps.core.errors import FoundCritical, Refused
 from steps.runbooks.backup.operator.manifest import Origin, write_manifest

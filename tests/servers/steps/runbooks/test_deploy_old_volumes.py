@@ -13,11 +13,11 @@ import pytest
 
 from steps.clients.kube.api import ExecResult
 from steps.clients.mysql.connection import Credentials, query
-from steps.cluster.client import Kube
-from steps.cluster.operator.old_server import OldServer
-from steps.cluster.operator.old_volumes import OldVolumes, newest, refusal
-from steps.cluster.resource import Cluster
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.creation.old_server import OldServer
+from steps.cluster.operations.creation.old_volumes import OldVolumes, newest, refusal
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.errors import Refused, Temporary
 from steps.runbooks.scale_cluster import step as scale
 from steps.runbooks.scale_cluster.plan import Action

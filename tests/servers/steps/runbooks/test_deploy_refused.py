@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from steps.cluster.client import Kube
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.core.errors import BadParameters
 from steps.runbooks.deploy_cluster.step import deploy_cluster
 from tests.help.server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.

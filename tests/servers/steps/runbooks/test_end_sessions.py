@@ -10,14 +10,14 @@ import pytest
 from click.testing import CliRunner
 
 from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, query
-from steps.cluster._activity import row_locks
-from steps.cluster._stalls import findings, waits
-from steps.cluster.policy import approved_plan
+from steps.cluster.health.stalls import findings, waits
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.state.activity import row_locks
 from steps.core import advice
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.threads import start_daemon
 from steps.runbooks.end_sessions import kill
-from steps.runbooks.end_sessions import step as _step
+from steps.runbooks.end_sessions import step as runbook_step
 from steps.runbooks.incident_report.step import incident_report
 from tests.help import PROJECT
 from tests.help.cluster.group_cluster import kube as kube
@@ -27,7 +27,7 @@ from tests.help.local.apiserver import object_of
 from tests.help.mysql.sessions import busy_schema
 from tests.help.waiting import eventually
 from tiphys.cli import cli
-from tiphys.commands import sessions as _sessions
+from tiphys.commands import sessions as sessions_command
 
 pytestmark = pytest.mark.both_versions
 READ = ("BEGIN", "SELECT * FROM stock")
@@ -72,12 +72,12 @@ def call(step, parameters):
 
 
 def end(parameters):
-    return call(_step.end_sessions, {name: value for name, value in parameters.items() if name != "dry-run"})
+    return call(runbook_step.end_sessions, {name: value for name, value in parameters.items() if name != "dry-run"})
 
 
 def complete(**parameters):
     """Return the parameters of the real run that a dry run advises."""
-    assert not call(_step.sessions_preflight, parameters).go
+    assert not call(runbook_step.sessions_preflight, parameters).go
     [real] = advice.take_offered()
     return real.parameters
 
@@ -179,7 +179,7 @@ def test_work_that_changes_just_before_the_kill_is_left_alone(sessions, primary,
             query(connection, statement)
         return kill.end_named(*arguments)
 
-    monkeypatch.setattr(_step, "end_named", change_first)
+    monkeypatch.setattr(runbook_step, "end_named", change_first)
     outputs = end(parameters)
     assert outputs.ended == 0 and "left alone" in outputs.summary
     query(connection, "COMMIT")
@@ -256,20 +256,20 @@ def test_idle_connection_that_begins_a_transaction_after_the_plan_is_kept(sessio
         query(connection, "BEGIN")
         return kill.close_if_unused(*arguments)
 
-    monkeypatch.setattr(_step, "close_if_unused", begin_first)
+    monkeypatch.setattr(runbook_step, "close_if_unused", begin_first)
     assert end({"account": "app", "idle-seconds": 0}).summary == "Closed 0 idle connections of app."
     query(connection, "COMMIT")
 
 
 @pytest.mark.variation
 def test_run_fails_with_the_next_cure_if_the_stall_goes_on(sessions, primary, monkeypatch):
-    monkeypatch.setattr(_step, "DRAIN_SECONDS", 0)
+    monkeypatch.setattr(runbook_step, "DRAIN_SECONDS", 0)
     sessions.hold(primary, *READ)
     holder, alter, _ = pile_up(sessions, primary, READ)
     found("lock waits")
     with pytest.raises(StepError, match="the stall goes on") as failure:
         end(complete(sessions=f"0:{holder.connection_id}"))
-    monkeypatch.setattr(_step, "DRAIN_SECONDS", 60)
+    monkeypatch.setattr(runbook_step, "DRAIN_SECONDS", 60)
     end(failure.value.advice[0].parameters)
     assert alter.exception(60) is None
 
@@ -288,7 +288,7 @@ def test_production_approves_only_the_named_work(sessions, primary, kube, monkey
     approved, other = (complete(sessions=f"0:{sessions.hold(primary, *READ).connection_id}") for _ in range(2))
     kube.label("innodbclusters", "demo", {"tiphys.dev/environment": "production"})
     request.addfinalizer(lambda: kube.label("innodbclusters", "demo", {"tiphys.dev/environment": None}))
-    assert call(_step.sessions_preflight, approved).needs_approval
+    assert call(runbook_step.sessions_preflight, approved).needs_approval
     monkeypatch.setenv(approved_plan.VARIABLE, (tmp_path / approved_plan.REQUESTED).read_text())
     with pytest.raises(Refused, match="does not cover"):
         end(other)
@@ -319,8 +319,8 @@ def test_watch_reads_again_until_it_is_interrupted(sessions, monkeypatch):
             raise KeyboardInterrupt
         return []
 
-    monkeypatch.setattr(_sessions, "screen", screen)
-    monkeypatch.setattr(_sessions, "WATCH_SECONDS", 0)
+    monkeypatch.setattr(sessions_command, "screen", screen)
+    monkeypatch.setattr(sessions_command, "WATCH_SECONDS", 0)
     assert show("--watch").count("Sessions of demo") == 2
 
 

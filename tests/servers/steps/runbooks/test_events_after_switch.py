@@ -10,9 +10,9 @@ from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
 from steps.clients.mysql.connection import session
-from steps.cluster.events.handover import enable_events, recorded_events
-from steps.cluster.events.status import read_group_events
-from steps.cluster.topology import majority_topology, read_topology
+from steps.cluster.operations.event_handover import enable_events
+from steps.cluster.state.events import read_group_events, recorded_events
+from steps.cluster.state.topology import majority_topology, read_topology
 from steps.core.advice import Risk
 from steps.core.errors import StepError, Temporary
 from steps.orchestration.diagnosis.diagnose import diagnose_cluster

@@ -14,7 +14,7 @@ import pytest
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.workflows import INSTANCE_LABEL, is_over
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core.errors import Refused, Temporary
 from steps.drills import stop_drills
 from steps.runbooks.game_day import drill_runs, history, plan, state, step

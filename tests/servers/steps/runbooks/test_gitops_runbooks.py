@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from steps.cluster.client import Kube
-from steps.cluster.config.stored import EXTRA_KEY
 from steps.cluster.locks import cluster_lock
+from steps.cluster.model.client import Kube
+from steps.cluster.model.config.stored import EXTRA_KEY
 from steps.core.errors import Refused, StepError
 from steps.runbooks.scale_cluster.step import scale_cluster
 from steps.runbooks.set_config.step import set_config

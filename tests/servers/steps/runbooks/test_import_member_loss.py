@@ -2,8 +2,8 @@
 
 import pytest
 
-from steps.cluster import replication_wait
-from steps.cluster.topology import locate_members, majority_topology, read_view
+from steps.cluster.state import replication_wait
+from steps.cluster.state.topology import locate_members, majority_topology, read_view
 from tests.help.backups.binlogs import sql
 from tests.help.mysql.group import ROOT
 

@@ -9,11 +9,11 @@ import pytest
 
 from steps.backups.encryption import Key, Keyring
 from steps.backups.loading.rows import Target
-from steps.backups.loading.unfinished import read_unfinished
+from steps.backups.restoring.unfinished import read_unfinished
 from steps.backups.swap import replace as swap
 from steps.backups.swap.rename import Swap
 from steps.clients.mysql.connection import query, session
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused, StepError, Temporary
 from steps.runbooks.import_sql import indexes, load, rows, statements
 from steps.runbooks.import_sql.reading import programs

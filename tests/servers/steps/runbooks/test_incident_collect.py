@@ -15,8 +15,8 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from steps.cluster.client import Kube, connect
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
+from steps.cluster.model.client import Kube, connect
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.runbooks.incident_report import collect
 from steps.runbooks.incident_report.collect import Collector
 from steps.runbooks.incident_report.step import incident_report

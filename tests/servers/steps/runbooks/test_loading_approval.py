@@ -2,12 +2,12 @@
 
 import pytest
 
-from steps.backups.loading import stored_request
 from steps.backups.loading.rows import Target
+from steps.backups.restoring import stored_request
 from steps.backups.swap import replace as swap
 from steps.clients.mysql.connection import query, session
-from steps.cluster.policy.declaration import PROTECTED
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
+from steps.cluster.model.policy.declaration import PROTECTED
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.core.errors import Refused
 from steps.runbooks.deploy_cluster import step as deploy_step
 from steps.runbooks.import_sql import step as import_step

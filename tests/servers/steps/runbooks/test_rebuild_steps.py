@@ -9,11 +9,11 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_terminating
 from steps.clients.mysql import held_gtids
 from steps.clients.mysql.connection import query
-from steps.cluster.client import CLUSTER_LABEL, Kube
-from steps.cluster.health import read_facts
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.waiting_rollback import waiting
-from steps.cluster.operator import cloned_servers
+from steps.cluster.model.client import CLUSTER_LABEL, Kube
+from steps.cluster.operations.creation import cloned_servers
+from steps.cluster.state.facts import read_facts
 from steps.core.errors import Refused, StepError, TimedOut, VerdictFail
 from steps.orchestration.inspection.examine import examine
 from steps.orchestration.rollback.step import roll_back_run

@@ -15,11 +15,11 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.operator.names import METADATA
-from steps.cluster.repair import plan
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
-from steps.cluster.topology import read_topology
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.model.operator.names import METADATA
+from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.repair import plan
+from steps.cluster.state.topology import read_topology
 from steps.core.errors import BadParameters, Refused, TimedOut
 from steps.orchestration.diagnosis.follow_up import follow_up
 from steps.orchestration.rollback.step import roll_back_run

@@ -13,13 +13,13 @@ import pytest
 from steps.clients.kube.api import ExecResult
 from steps.clients.kube.errors import error_for_status
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.waiting_rollback import waiting
-from steps.cluster.operator.data_volumes import size_in_spec, size_request, spec_with_size
-from steps.cluster.repair.pods import FINALIZERS
-from steps.cluster.restarts.down_members import wait_for_members
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.data_volumes import size_in_spec, size_request, spec_with_size
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.operations.repair.pods import FINALIZERS
+from steps.cluster.operations.restarts.down_members import wait_for_members
 from steps.core import advice
 from steps.core.errors import Refused, StepError, TimedOut
 from steps.orchestration.frame import change

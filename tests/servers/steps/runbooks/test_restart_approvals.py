@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 import pytest
 
 from steps.cluster.locks import cluster_lock
-from steps.cluster.policy import approved_plan, protection
-from steps.cluster.policy.declaration import PROTECTED
+from steps.cluster.model.policy import approved_plan, protection
+from steps.cluster.model.policy.declaration import PROTECTED
 from steps.core.errors import Refused
 from steps.orchestration.frame.change import AWAITS_APPROVAL
 from steps.runbooks.set_config.step import _SetConfig, set_config

@@ -9,8 +9,8 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.application_logins import check_logins
-from steps.cluster.topology import read_topology
-from steps.cluster.waiting import read_cluster
+from steps.cluster.state.topology import read_topology
+from steps.cluster.state.waiting import read_cluster
 from steps.core import advice
 from steps.core.errors import Refused
 from steps.core.registry import find_step

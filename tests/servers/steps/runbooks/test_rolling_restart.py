@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import close, query
-from steps.cluster._switching.rules import SwitchRules
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock
-from steps.cluster.restarts import rejoin
-from steps.cluster.restarts import restart as core
-from steps.cluster.restarts.restart import MemberNotRejoined, RestartEvent, identities, restart
-from steps.cluster.restarts.restart_plan import Method, RestartOptions, server_instance
-from steps.cluster.topology import read_topology
-from steps.cluster.waiting import read_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.operations.restarts import rejoin
+from steps.cluster.operations.restarts import restart as core
+from steps.cluster.operations.restarts.restart import MemberNotRejoined, RestartEvent, identities, restart
+from steps.cluster.operations.restarts.restart_plan import Method, RestartOptions, server_instance
+from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.topology import read_topology
+from steps.cluster.state.waiting import read_cluster
 from steps.compat.rolling_restart import NAME
 from steps.core.errors import Refused, StepError, VerdictAborted
 from steps.runbooks.rolling_restart.step import RollingRestartOutputs, rolling_restart

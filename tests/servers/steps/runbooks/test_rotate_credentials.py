@@ -10,10 +10,10 @@ import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.password_hash import hash_like, matches
-from steps.cluster.client import Kube
-from steps.cluster.cluster_set import ClusterSet
-from steps.cluster.operator.accounts import ARCHIVER, account_for
-from steps.cluster.policy.declaration import PROTECTED
+from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.declaration import PROTECTED
+from steps.cluster.state.cluster_set import ClusterSet
+from steps.cluster.state.operator.accounts import ARCHIVER, account_for
 from steps.core import advice
 from steps.core.errors import Refused, Temporary, TimedOut
 from steps.runbooks.archive_binlogs.account import create_account
@@ -412,7 +412,7 @@ def test_unsafe_clusters_are_refused(kube: Kube, group: list[Server], monkeypatc
         query(connection, "DROP USER %s@%s", HOSTS[1])
     with pytest.raises(Refused, match="the accounts named d'ba differ"):
         rotate("root")
-    monkeypatch.setattr("steps.cluster.waiting.cluster_set_of", lambda *_: ClusterSet("primary", "demo", 2))
+    monkeypatch.setattr("steps.cluster.state.waiting.cluster_set_of", lambda *_: ClusterSet("primary", "demo", 2))
     with pytest.raises(Refused, match="ClusterSet with other clusters"):
         rotate("operator")
     assert kube.all("secrets") == before

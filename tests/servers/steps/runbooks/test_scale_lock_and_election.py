@@ -8,15 +8,15 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import close, query
-from steps.cluster import divergence
-from steps.cluster.client import Kube
-from steps.cluster.group_mode.switch import choose
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.hold import hold_lock
-from steps.cluster.restarts import restart
-from steps.cluster.restarts.restart_plan import Method, RestartOptions
-from steps.cluster.restarts.set_primary import move_primary
-from steps.cluster.topology import read_topology
+from steps.cluster.model.client import Kube
+from steps.cluster.operations.group_mode.switch import choose
+from steps.cluster.operations.restarts import restart
+from steps.cluster.operations.restarts.restart_plan import Method, RestartOptions
+from steps.cluster.operations.restarts.set_primary import move_primary
+from steps.cluster.state import divergence
+from steps.cluster.state.topology import read_topology
 from steps.core.errors import Refused, Temporary, TimedOut
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import Switchover

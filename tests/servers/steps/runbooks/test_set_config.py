@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import close, query
-from steps.cluster.client import Kube
-from steps.cluster.config.stored import EXTRA_KEY, StoredConfig, read
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.waiting_rollback import after_rebuild
-from steps.cluster.restarts import down_members
-from steps.cluster.topology import read_topology
+from steps.cluster.model.client import Kube
+from steps.cluster.model.config.stored import EXTRA_KEY, StoredConfig, read
+from steps.cluster.operations.restarts import down_members
+from steps.cluster.state.topology import read_topology
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.orchestration.rollback import step as undo
 from steps.runbooks.set_config import step

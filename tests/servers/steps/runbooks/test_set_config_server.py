@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import close, connect, query
-from steps.cluster.config.stored import StoredConfig
+from steps.cluster.model.config.stored import StoredConfig
 from steps.runbooks.set_config import step as set_config
 from steps.runbooks.set_config import validate
 from steps.runbooks.set_config.apply import (

@@ -9,8 +9,8 @@ import pytest
 
 from steps.clients.mysql import connection
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
-from steps.cluster.config.stored import StoredConfig
+from steps.cluster.model.client import Kube
+from steps.cluster.model.config.stored import StoredConfig
 from steps.core.errors import Temporary
 from steps.runbooks.set_config import rollback as settings_undo
 from steps.runbooks.set_config import step as set_config

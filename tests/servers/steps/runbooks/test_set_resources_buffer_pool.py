@@ -8,9 +8,9 @@ from contextlib import ExitStack, closing
 import pytest
 
 from steps.clients.mysql.connection import query
-from steps.cluster.client import Kube
-from steps.cluster.spec.amounts import MIB
-from steps.cluster.topology import read_topology
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.amounts import MIB
+from steps.cluster.state.topology import read_topology
 from steps.core.errors import StepError
 from steps.runbooks.set_resources import buffer_pool
 from steps.runbooks.set_resources.buffer_pool import POOL, Pool, resize_members

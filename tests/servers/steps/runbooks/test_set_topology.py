@@ -14,19 +14,19 @@ import mysql.connector
 import pytest
 
 from steps.clients.mysql.connection import close, query
-from steps.cluster import waiting
-from steps.cluster.client import Kube
-from steps.cluster.group_mode import plan as topology_plan
-from steps.cluster.group_mode import switch as mode_switch
-from steps.cluster.group_mode.plan import Server as Said
-from steps.cluster.group_mode.plan import numbering
 from steps.cluster.locks import cluster_lock, multi_primary
-from steps.cluster.operator.pending_work import CREATION_ANNOTATION
-from steps.cluster.topology import read_topology
-from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.operations.group_mode import plan as topology_plan
+from steps.cluster.operations.group_mode import switch as mode_switch
+from steps.cluster.operations.group_mode.plan import Server as Said
+from steps.cluster.operations.group_mode.plan import numbering
+from steps.cluster.state import waiting
+from steps.cluster.state.operator.pending_work import CREATION_ANNOTATION
+from steps.cluster.state.topology import read_topology
+from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.outputs import UNCHANGED
-from steps.drills.guards import DrillFacts
+from steps.drills.facts import DrillFacts
 from steps.runbooks.load_sample_data import load as sample_data
 from steps.runbooks.load_sample_data.data import DDL, MIN_ROWS
 from steps.runbooks.load_sample_data.load import DataSet

@@ -12,9 +12,9 @@ import pytest
 
 from steps.clients.kube.errors import Forbidden
 from steps.clients.mysql.connection import close, query
-from steps.cluster import ledger as ledger_table
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.model.client import Kube
+from steps.cluster.state import ledger as ledger_table
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.drills.workload import measure as observing
 from steps.runbooks.rolling_restart.step import rolling_restart

@@ -8,13 +8,13 @@ from contextlib import contextmanager
 import pytest
 
 from steps.clients.mysql.connection import query, session
-from steps.cluster.group_mode.switch import to_single
-from steps.cluster.health import read_facts
 from steps.cluster.locks.hold import hold_lock
-from steps.cluster.restarts import restart
-from steps.cluster.restarts.restart_plan import SPARED, RestartOptions
-from steps.cluster.restarts.soundness import warn_of_unsound_members
-from steps.cluster.topology import DIFFERENT_ROWS, read_topology
+from steps.cluster.operations.group_mode.switch import to_single
+from steps.cluster.operations.restarts import restart
+from steps.cluster.operations.restarts.restart_plan import SPARED, RestartOptions
+from steps.cluster.operations.restarts.soundness import warn_of_unsound_members
+from steps.cluster.state.facts import read_facts
+from steps.cluster.state.topology import DIFFERENT_ROWS, read_topology
 from steps.core import advice
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.drills.faults.fault import FaultContext

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
-from steps.cluster.operator.images import pause_updates, resume_updates, updates_paused
-from steps.cluster.topology import Member, Topology
-from steps.cluster.waiting import ClusterSnapshot
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.images import pause_updates, resume_updates, updates_paused
+from steps.cluster.state.topology import Member, Topology
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.errors import StepError
 from steps.runbooks.upgrade_cluster import rollback
 from steps.runbooks.upgrade_cluster import step as upgrade_cluster

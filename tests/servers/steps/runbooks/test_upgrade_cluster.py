@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from steps.cluster.locks import cluster_lock
-from steps.cluster.operator.images import pause_updates, tags, updates_paused
-from steps.cluster.restarts import down_members
-from steps.cluster.restarts.restart_plan import SERVER_CONTAINER
+from steps.cluster.model.operator.images import pause_updates, tags, updates_paused
+from steps.cluster.model.operator.server_container import SERVER_CONTAINER
+from steps.cluster.operations.restarts import down_members
 from steps.core.errors import Refused, StepError
 from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.upgrade_cluster.rollback import NAME, ROLLBACK_FAILED, set_version, try_rollback

@@ -2,8 +2,8 @@
 
 import pytest
 
-from steps.cluster.resource import Cluster
-from steps.cluster.version_path import parse
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.version_path import parse
 from steps.runbooks.upgrade_cluster.compatibility import ACCEPTABLE, findings
 from steps.runbooks.upgrade_cluster.survey import inspect_servers
 from tests.help.backups.binlogs import sql

@@ -10,7 +10,7 @@ from rich.cells import cell_len
 
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster.join_guard import STATEMENT
+from steps.cluster.state.join_guard import STATEMENT
 from tests.help.backups.binlogs import Archived, plain_session, purge, sql
 from tests.help.cluster.group_cluster import make_cluster
 from tests.help.mysql.features import has_feature

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 import yaml
 
-from steps.cluster.policy.declaration import Declaration, parse_declaration
-from steps.cluster.spec.profiles import parse_profile
+from steps.cluster.model.policy.declaration import Declaration, parse_declaration
+from steps.cluster.model.spec.profiles import parse_profile
 from tests.help.local.apiserver import ApiServer
 from tests.help.tiphys.helm import CHART, Helm, Object, Objects, by_name, helm, of_kind, parse
 from tiphys.clients.cluster import Address, Cluster

@@ -12,10 +12,10 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from steps.backups.catalog.manifest import File, Manifest
+from steps.backups.dump_format.manifest import File, Manifest
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import Kube
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from tests.help.s3.faults import Proxy, Server, bucket_of
 from tiphys.cli import cli
 from tiphys.runs.backups import number, seconds, size

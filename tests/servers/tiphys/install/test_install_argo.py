@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from steps.clients.kube.workflows import INSTANCE_LABEL
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from tests.help import PROJECT
 from tests.help.local.apiserver import needs_kubectl
 from tests.help.tiphys.controller_objects import MERGE, deployment, put

@@ -12,14 +12,15 @@ from datetime import UTC, datetime
 import pytest
 
 from steps.clients.kube import cordon
-from steps.cluster.client import connect
 from steps.cluster.health.finding import UNKNOWN, health
 from steps.cluster.health.placement import judge_cordons
-from steps.cluster.health.read_kube import read_placement
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.cluster_lock import ClusterLock
-from steps.cluster.operator.version import read_operator
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL, ClusterRequest, new_cluster
+from steps.cluster.model.client import connect
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.model.operator.version import read_operator
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.state.facts.read_kube import read_placement
 from steps.core.errors import Refused
 from steps.drills.faults.drain.fault import NAME, DrainNode
 from steps.drills.faults.drain.inventory import DrainOptions, inspect_node

@@ -6,8 +6,8 @@ import pytest
 
 from eventsources import runbooks, watch
 from sensors import alerts as sensor
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.orchestration.manifest import arguments_of
+from steps.clients.kube.workflows import arguments_of
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.runbooks.dispatch_alerts.step import dispatch_alerts as dispatch
 from tests.help.local.gateway import DRILL, TOKEN, call, create, running_gateway, secret, with_webhook_port
 from tests.help.orchestration.alerts import alert, alertmanager, grafana_payload, payload, server_pod, stamp

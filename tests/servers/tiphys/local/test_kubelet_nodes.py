@@ -7,7 +7,7 @@ from typing import Any
 
 from kubernetes import client, config
 
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from tests.help.local.apiserver import ApiServer
 from tiphys.local.kubelet.nodes import node_object
 

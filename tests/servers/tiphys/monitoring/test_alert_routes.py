@@ -7,7 +7,7 @@ import re
 import pytest
 import yaml
 
-from steps.orchestration.manifest import arguments_of
+from steps.clients.kube.workflows import arguments_of
 from steps.runbooks.dispatch_alerts.payload import parse_alerts
 from tests.help import PROJECT
 from tests.help.orchestration.alerts import alertmanager_with, run_for_payload

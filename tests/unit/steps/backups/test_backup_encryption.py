@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from steps.backups.catalog.manifest import File, Manifest
+from steps.backups.dump_format.manifest import File, Manifest
 from steps.backups.dump_format.source import FolderSource, read_all
 from steps.backups.encryption import SEGMENT, TAG_BYTES, Cipher, DecryptionError, Key, Keyring
 from steps.core.errors import BadParameters, StepError

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from steps.backups.catalog.manifest import MANIFEST, File, Manifest
+from steps.backups.documents import InvalidDump
 from steps.backups.dump_format import server_schema
 from steps.backups.dump_format.layout import (
     BaseNames,
@@ -16,13 +16,13 @@ from steps.backups.dump_format.layout import (
     Done,
     Histogram,
     Instance,
-    InvalidDump,
     Schema,
     Table,
     backup_prefix,
     escape,
     parse_chunk_name,
 )
+from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
 from tests.help.backups.sample_dump import SAMPLE_DUMP
 
 SAMPLE = Manifest(

@@ -9,10 +9,10 @@ import time
 import pytest
 from botocore.exceptions import ClientError, EndpointConnectionError, NoCredentialsError
 
+from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.columns import Column, primary_key_of
 from steps.backups.dump_format.ddl_writer import account_literal, sql_account
 from steps.backups.dump_format.key_ranges import KeyRange
-from steps.backups.dump_format.layout import InvalidDump
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dumping.memory import (
     FIXED_MIB,
@@ -26,7 +26,7 @@ from steps.backups.dumping.memory import (
 from steps.backups.dumping.source_member import choose_source
 from steps.backups.dumping.split_table import IntegerRange, plan_ranges, split
 from steps.clients.s3.bucket import ObjectNotFound, translate_errors
-from steps.cluster.topology import Member, Topology
+from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import SLOWEST, Progress
 from steps.core.rate_limit import RateLimiter

@@ -2,7 +2,7 @@
 
 import pytest
 
-from steps.cluster.topology import Member
+from steps.cluster.state.topology import Member
 from steps.runbooks.backup.base_member import least_likely_primary
 
 

@@ -6,7 +6,8 @@ import random
 
 import pytest
 
-from steps.backups.dump_format.layout import DONE, ChunkIndex, Done, InvalidDump, chunk_length
+from steps.backups.documents import InvalidDump
+from steps.backups.dump_format.layout import DONE, ChunkIndex, Done, chunk_length
 from tests.help.backups.sample_dump import SAMPLE_DUMP
 
 MIB = 1024 * 1024

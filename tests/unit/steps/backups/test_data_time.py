@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from steps.backups.catalog.listing import Catalog, parse_backup
-from steps.backups.catalog.manifest import Manifest
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.scratch.records import VerificationRequest
 from steps.backups.status.backups import backup_status
 from steps.runbooks.start_for_clusters.step import age_problem

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from steps.backups.catalog.retention import Candidate, RetentionRules, decide
 from steps.backups.dumping.source_member import MAX_PREFERRED_QUEUE, choose_source
-from steps.cluster.topology import Member, Topology
+from steps.cluster.state.topology import Member, Topology
 
 NOW = datetime(2026, 12, 27, tzinfo=UTC)
 

@@ -4,8 +4,8 @@ import json
 from datetime import UTC, datetime
 
 from steps.backups.catalog.listing import Catalog, parse_backup
-from steps.backups.catalog.manifest import Manifest
 from steps.backups.catalog.retention import Candidate, RetentionRules, decide
+from steps.backups.dump_format.manifest import Manifest
 
 NOW = datetime(2026, 12, 27, tzinfo=UTC)
 

@@ -9,8 +9,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from steps.backups.catalog.manifest import File, Manifest
 from steps.backups.dump_format import layout
+from steps.backups.dump_format.manifest import File, Manifest
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import FolderSource
 

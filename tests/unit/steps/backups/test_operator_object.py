@@ -13,8 +13,8 @@ import yaml
 
 from steps.backups.catalog.foreign_dumps import BACKUP, is_foreign
 from steps.backups.dump_format.layout import backup_prefix
-from steps.cluster.operator import mysqlbackup
-from steps.cluster.operator.mysqlbackup import MySQLBackupStatus, dump_options, new_mysqlbackup, new_s3_secret
+from steps.cluster.operations import mysqlbackup
+from steps.cluster.operations.mysqlbackup import MySQLBackupStatus, dump_options, new_mysqlbackup, new_s3_secret
 from steps.core.errors import BadParameters
 from steps.runbooks.backup.operator import backup as operator_backup
 from tiphys.local.containers.aws_files import InvalidAwsFiles, bucket

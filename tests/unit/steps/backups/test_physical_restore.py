@@ -10,7 +10,7 @@ from unittest.mock import MagicMock, Mock
 import pytest
 
 from steps.backups.catalog.listing import Backup, Catalog
-from steps.backups.catalog.manifest import Manifest
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.dump_format.source_settings import SourceSettings
 from steps.backups.loading.rows import Target
 from steps.backups.loading.time_zone import defer_time_zone, deferred_time_zone
@@ -24,10 +24,10 @@ from steps.backups.physical.stored import Recording
 from steps.backups.scratch import records as record
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.option_file import settings_of
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.copy import copy_of
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.copy import copy_of
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.spec.source import SourceSpec
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.runbooks.recover_table.request import Request
 from steps.runbooks.restore import clone_backup as step
@@ -210,7 +210,7 @@ def test_timeout_counts_against_a_backup_only_after_data_was_sent(
     order = record.VerificationRequest("run", "ns", "shop", "b", "s3://b", "full", at, method="physical")
     (tmp_path / "order").write_bytes(record.dump_record(order))
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
-    monkeypatch.setattr("steps.cluster.client.connect", lambda _: None)
+    monkeypatch.setattr("steps.cluster.model.client.connect", lambda _: None)
     monkeypatch.setattr("steps.backups.scratch.load.clone_scratch", lambda *_: wait_for_clone(idle_donor(sent=sent)))
     restored = record.load_record(record.RestoreResult, verify_restore.function("ns", tmp_path / "order").restoration)
     scratch = record.ScratchTimes("scratch", at, at, "8.4.2", 1)

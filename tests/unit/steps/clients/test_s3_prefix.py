@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from steps.clients.s3.settings import Settings
-from steps.cluster.operator.mysqlbackup import new_mysqlbackup
+from steps.cluster.operations.mysqlbackup import new_mysqlbackup
 from steps.core.errors import BadParameters
 from tests.help import PROJECT
 from tests.help.local.engine_simulation import Play, World

@@ -7,9 +7,9 @@ import pytest
 
 from steps.backups.status.backups import backup_status
 from steps.cluster.health.declared import judge_declaration
-from steps.cluster.policy.backup_schedule import BackupSchedule, schedule_of
-from steps.cluster.policy.declared import Declarations
-from steps.cluster.resource import Cluster
+from steps.cluster.model.policy.backup_schedule import BackupSchedule, schedule_of
+from steps.cluster.model.policy.declared import Declarations
+from steps.cluster.model.resource import Cluster
 
 
 def cluster(text, backups="on"):

@@ -4,14 +4,14 @@ import pytest
 
 from steps.backups.like import sized_like
 from steps.clients.mysql.option_file import settings_of
-from steps.cluster.operator.data_volumes import class_in_spec, size_in_spec
-from steps.cluster.operator.resources import spec_fragment, spec_resources
-from steps.cluster.spec import sizing
-from steps.cluster.spec.amounts import GIB, MIB
-from steps.cluster.spec.build import build_cluster
-from steps.cluster.spec.innodbcluster import ClusterRequest, compare, new_cluster
-from steps.cluster.spec.profiles import BUILT_IN, Profiles, parse_profile
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.model.operator.data_volumes import class_in_spec, size_in_spec
+from steps.cluster.model.operator.resources import spec_fragment, spec_resources
+from steps.cluster.model.spec import sizing
+from steps.cluster.model.spec.amounts import GIB, MIB
+from steps.cluster.model.spec.build import build_cluster
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, compare, new_cluster
+from steps.cluster.model.spec.profiles import BUILT_IN, Profiles, parse_profile
+from steps.cluster.model.spec.source import SourceSpec
 from steps.core.errors import BadParameters, Refused
 
 

@@ -8,10 +8,11 @@ import pytest
 
 from eventsources.triggerable import runbook_of
 from steps.backups.scratch.spec import scratch_fields
-from steps.cluster.spec.copy import copy_of, spec_for
-from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest
-from steps.cluster.spec.references import excessive_access, references
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.model.labels import DRILLS_LABEL, ENVIRONMENT_LABEL
+from steps.cluster.model.spec.copy import copy_of, spec_for
+from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest
+from steps.cluster.model.spec.references import excessive_access, references
+from steps.cluster.model.spec.source import SourceSpec
 from steps.core.errors import BadParameters
 from tests.help.cluster.chart_cluster import RESOURCES, chart_cluster, placement
 from workflows.restore import build

@@ -8,8 +8,8 @@ from typing import Any, cast
 import click
 import pytest
 
-from steps.cluster.client import Kube
-from steps.cluster.spec.innodbcluster import (
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.innodbcluster import (
     SETTINGS,
     ClusterRequest,
     compare,

@@ -8,13 +8,12 @@ from datetime import UTC, datetime, timedelta
 from steps.backups.catalog.listing import Backup, Catalog
 from steps.backups.catalog.verifications import Verification
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
-from steps.cluster.health.facts import Facts, OpenRestore, Queues, Route
 from steps.cluster.health.finding import Finding, health
 from steps.cluster.health.members import SINGLE, judge_mode, judge_pods
-from steps.cluster.health.outage import Outage
-from steps.cluster.health.servers import Server
-from steps.cluster.operator.pending_work import PendingWork
-from steps.cluster.topology import Topology, View
+from steps.cluster.state.facts.outage import Outage
+from steps.cluster.state.facts.values import Facts, OpenRestore, Queues, Route, Server
+from steps.cluster.state.operator.pending_work import PendingWork
+from steps.cluster.state.topology import Topology, View
 from steps.orchestration.inspection.judge import judge_facts
 from tests.help.cluster.health_facts import GOOD, topology
 from tiphys.runs.backups import omitted_lines

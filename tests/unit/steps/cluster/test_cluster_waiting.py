@@ -10,11 +10,11 @@ from typing import Any, cast
 import pytest
 
 from steps.clients.mysql.connection import Credentials
-from steps.cluster import waiting
-from steps.cluster.client import Kube
-from steps.cluster.resource import Cluster
-from steps.cluster.topology import Member, View, majority_topology
-from steps.cluster.waiting import ClusterSnapshot, wait_until
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state import waiting
+from steps.cluster.state.topology import Member, View, majority_topology
+from steps.cluster.state.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import TimedOut
 
 WAITS = {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 40s"}}

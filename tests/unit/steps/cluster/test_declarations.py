@@ -3,8 +3,8 @@
 import pytest
 
 from steps.cluster.health.declared import judge_declaration
-from steps.cluster.policy.declaration import parse_declaration
-from steps.cluster.policy.declared import Declarations
+from steps.cluster.model.policy.declaration import parse_declaration
+from steps.cluster.model.policy.declared import Declarations
 from steps.drills.faults.drain.other_clusters import clusters_that_block
 
 

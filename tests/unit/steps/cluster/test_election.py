@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from steps.cluster.restarts.election import choose_primary
-from steps.cluster.topology import Member
+from steps.cluster.operations.election import choose_primary
+from steps.cluster.state.topology import Member
 
 MEMBERS = [Member(pod, pod, 3306, "ONLINE", "SECONDARY", "9.7.4", pod) for pod in ("db-10", "db-2", "db-3")]
 

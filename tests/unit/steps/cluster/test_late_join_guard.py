@@ -2,7 +2,7 @@
 
 import pytest
 
-from steps.cluster import join_guard
+from steps.cluster.operations import join_guard
 
 GROUP = "8a94f357-aab4-11df-86ab-c80aa9420000"
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.cluster.migration.record import ANNOTATION, Move, Phase, last_move, store
+from steps.cluster.model.move_record import ANNOTATION, Move, Phase, last_move, store
 from tests.help import PROJECT
 
 ENDED = dict(cluster="db", uid="u", id="i", secret="s", login="l", server="v", has_gtids=True, phase=Phase.DONE)

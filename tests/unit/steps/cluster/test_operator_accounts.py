@@ -7,7 +7,7 @@ from steps.backups.dump_format.source_settings import SourceSettings
 from steps.backups.scratch.cluster import scratch_cluster
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.operator.accounts import is_internal
+from steps.cluster.state.operator.accounts import is_internal
 from steps.drills.report.advice import _routing
 
 RECORDED = ("mysqladmin-SjnfUeNLKR", "mysqlrouter-jYgOdCxzqn")

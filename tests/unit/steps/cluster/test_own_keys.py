@@ -4,10 +4,10 @@ import pytest
 import yaml
 
 from steps.cluster.health.declared import _judge_mistake
-from steps.cluster.policy.declared import Declarations
-from steps.cluster.policy.own_keys import find_mistakes
-from steps.cluster.policy.production import is_production, is_protected
-from steps.cluster.resource import Cluster
+from steps.cluster.model.policy.declared import Declarations
+from steps.cluster.model.policy.own_keys import find_mistakes
+from steps.cluster.model.policy.production import is_production, is_protected
+from steps.cluster.model.resource import Cluster
 from tests.help import PROJECT
 
 

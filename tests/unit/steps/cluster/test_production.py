@@ -7,11 +7,11 @@ import pytest
 
 from steps.cluster.health.declared import suggest_protection
 from steps.cluster.health.finding import health
-from steps.cluster.policy.declaration import ENVIRONMENT, PROTECTED
-from steps.cluster.policy.declared import Declarations
-from steps.cluster.policy.production import is_production, is_protected
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import ClusterRequest
+from steps.cluster.model.policy.declaration import ENVIRONMENT, PROTECTED
+from steps.cluster.model.policy.declared import Declarations
+from steps.cluster.model.policy.production import is_production, is_protected
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.innodbcluster import ClusterRequest
 from tests.help import PROJECT
 
 
@@ -77,4 +77,4 @@ def test_no_other_code_compares_with_production() -> None:
         if isinstance(node, ast.Compare | ast.MatchValue)
         and any(isinstance(each, ast.Constant) and each.value in ("production", "prod") for each in ast.walk(node))
     }
-    assert comparing == {"steps/cluster/policy/production.py"}
+    assert comparing == {"steps/cluster/model/policy/production.py"}

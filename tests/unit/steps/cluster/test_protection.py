@@ -10,9 +10,9 @@ import pytest
 from steps import cli
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.workflows import outputs_of, resume_patch, suspended_nodes
-from steps.cluster import client, resource
-from steps.cluster.policy import answered_run, protection
-from steps.cluster.policy.declaration import PROTECTED
+from steps.cluster.model import client, resource
+from steps.cluster.model.policy import answered_run, protection
+from steps.cluster.model.policy.declaration import PROTECTED
 from steps.core.declare import StepCommand
 from steps.core.errors import Refused
 from steps.core.runbook import declarations

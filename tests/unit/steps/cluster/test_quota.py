@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.cluster.spec.quota import add_resources, required_resources
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.spec.quota import add_resources, required_resources
 
 ALL = {"requests.cpu", "requests.memory", "limits.cpu", "limits.memory"}
 

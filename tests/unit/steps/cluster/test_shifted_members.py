@@ -6,7 +6,7 @@ import pytest
 
 from steps.clients.mysql.binlog.recent_commits import Commit
 from steps.clients.mysql.gtid import Gtid
-from steps.cluster.divergence import compare
+from steps.cluster.state.divergence import compare
 
 GROUP = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa"
 

@@ -5,12 +5,11 @@ from datetime import UTC, datetime
 import pytest
 
 from steps.cluster.health.finding import OK, health
-from steps.cluster.health.placement import Placement
-from steps.cluster.health.servers import Server
 from steps.cluster.health.sizes import suggest_sizes
-from steps.cluster.spec.amounts import GIB, MIB
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.cluster.spec.sizing import POOL
+from steps.cluster.model.spec.amounts import GIB, MIB
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.spec.sizing import POOL
+from steps.cluster.state.facts.values import Placement, Server
 
 
 def suggestions(environment="production", memory="8Gi", pool=4 * GIB, data=9 * GIB, nodes="abc", zones="123"):

@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from steps.cluster._activity.load import Account, Load
-from steps.cluster._activity.metadata_locks import NAMED_LOCK
-from steps.cluster._activity.model import MemberActivity, Owner, Session
-from steps.cluster._stalls.cures import Cures
-from steps.cluster._stalls.findings import judge_sessions, judge_shortages
-from steps.cluster._stalls.routers import blocked_hosts
-from steps.cluster._stalls.screen import screen
+from steps.cluster.health.stalls.cures import Cures
+from steps.cluster.health.stalls.findings import judge_sessions, judge_shortages
+from steps.cluster.health.stalls.routers import blocked_hosts
+from steps.cluster.health.stalls.screen import screen
+from steps.cluster.state.activity.load import Account, Load
+from steps.cluster.state.activity.metadata_locks import NAMED_LOCK
+from steps.cluster.state.activity.model import MemberActivity, Owner, Session
 
 CURES = Cures("db", "shop")
 IDLE = Session(pod="db-0", id=1, user="app", host="web", in_transaction=True, seconds=20, command_seconds=20)

@@ -5,10 +5,12 @@ from dataclasses import replace
 
 import pytest
 
-from steps.cluster._standby import role, status
 from steps.cluster.health.finding import health
-from steps.cluster.policy.auto_repair import CURES
-from steps.cluster.resource import Cluster
+from steps.cluster.health.standby import judge_role
+from steps.cluster.model import standby_role
+from steps.cluster.model.policy.auto_repair import CURES
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state import follower
 from steps.core.runbook import declarations
 from steps.orchestration.manifest import run_manifest
 from steps.runbooks.follow_archive.step import _promotes_to_target
@@ -20,11 +22,13 @@ SUCCESSOR = {"standby_id": "12-34", "since": EARLIER, "cluster": "a/west"}
 
 
 def standby(delay_seconds=0, uid="u", skipped="", **reported):
-    stored = role.Role(uid=uid, phase="standby", standby_id="ab-cd", history="a/shop/1", delay_seconds=delay_seconds)
+    stored = standby_role.Role(
+        uid=uid, phase="standby", standby_id="ab-cd", history="a/shop/1", delay_seconds=delay_seconds
+    )
     current = dict.fromkeys(("written", "until", "archived_until", "last_commit"), NOW) | {"standby_id": "ab-cd"}
     annotations = {
-        role.ANNOTATION: replace(stored, skipped=skipped).stored(),
-        status.ANNOTATION: json.dumps(current | reported),
+        standby_role.ANNOTATION: replace(stored, skipped=skipped).stored(),
+        follower.ANNOTATION: json.dumps(current | reported),
     }
     return Cluster(metadata={"name": "copy", "uid": "u", "annotations": annotations})
 
@@ -48,12 +52,12 @@ def standby(delay_seconds=0, uid="u", skipped="", **reported):
     ],
 )
 def test_findings(state, severity, text):
-    findings = status.judge_role(standby(**state), NOW)
+    findings = judge_role(standby(**state), NOW)
     assert health(findings) == severity and text in findings[-1].seen
 
 
 def test_role_without_skips_is_stored_as_in_0_6():
-    assert list(json.loads(role.Role(uid="u").stored()))[-1] == "last_commit"
+    assert list(json.loads(standby_role.Role(uid="u").stored()))[-1] == "last_commit"
 
 
 @pytest.mark.parametrize(
@@ -69,19 +73,21 @@ def test_role_without_skips_is_stored_as_in_0_6():
 )
 def test_only_a_real_promotion_with_a_target_holds_the_follower(changes, phase, holds):
     arguments = {"cluster": "copy", "before-gtid": GTID, "dry-run": "false"} | changes
-    run = run_manifest("forced", role.PROMOTE, "cli", arguments, None) | {"status": {"phase": phase}}
+    run = run_manifest("forced", standby_role.PROMOTE, "cli", arguments, None) | {"status": {"phase": phase}}
     assert _promotes_to_target(run, "copy") == holds
 
 
 def test_copy_of_the_resource_is_not_the_same_standby():
-    assert not role.role_of(standby(uid="another")).standby_id
+    assert not standby_role.role_of(standby(uid="another")).standby_id
 
 
 @pytest.mark.parametrize("text", ["{", "[]", '{"uid": "u", "phase": "later"}'])
 def test_unreadable_role_counts_as_fenced(text):
-    assert not role.role_of(Cluster(metadata={"uid": "u", "annotations": {role.ANNOTATION: text}})).is_primary
+    assert not standby_role.role_of(
+        Cluster(metadata={"uid": "u", "annotations": {standby_role.ANNOTATION: text}})
+    ).is_primary
 
 
-@pytest.mark.parametrize("runbook", [role.CREATE, role.DEMOTE, role.PROMOTE])
+@pytest.mark.parametrize("runbook", [standby_role.CREATE, standby_role.DEMOTE, standby_role.PROMOTE])
 def test_only_a_person_can_change_a_role(runbook):
     assert declarations()[runbook].webhook is None and runbook not in CURES

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from steps.cluster.topology import IN_GROUP, Member, Topology, View, locate_members, majority_topology
+from steps.cluster.state.topology import IN_GROUP, Member, Topology, View, locate_members, majority_topology
 
 A, B, C = "uuid-a", "uuid-b", "uuid-c"
 

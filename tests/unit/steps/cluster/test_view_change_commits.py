@@ -7,7 +7,7 @@ import pytest
 from steps.clients.mysql.binlog.events import GTID, HEADER, BinlogReader, Event, Transaction
 from steps.clients.mysql.binlog.recent_commits import _commit
 from steps.clients.mysql.gtid import Gtid
-from steps.cluster.divergence import compare
+from steps.cluster.state.divergence import compare
 
 VIEW_CHANGE, WRITE_ROWS = 37, 30
 

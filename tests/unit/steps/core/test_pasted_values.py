@@ -8,7 +8,7 @@ import pytest
 from steps.cli import main
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.option_file import settings_of
-from steps.cluster.spec.innodbcluster import my_cnf
+from steps.cluster.model.spec.innodbcluster import my_cnf
 from steps.core.errors import BadParameters
 from steps.core.parameters import Text, describe_characters
 from steps.runbooks.set_config.settings import parse

@@ -7,7 +7,7 @@ import re
 import click
 import pytest
 
-from steps.cluster.spec.innodbcluster import ClusterRequest, compare, my_cnf, new_cluster, release_of
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, compare, my_cnf, new_cluster, release_of
 from steps.core.errors import BadParameters
 from steps.runbooks.set_config.settings import parse
 from tests.help.workflows.typed_values import by_cli, by_step, by_webhook

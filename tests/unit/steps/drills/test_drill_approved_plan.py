@@ -6,8 +6,8 @@ import pytest
 from click.testing import CliRunner
 
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
-from steps.cluster.policy import approved_plan
+from steps.cluster.model import client
+from steps.cluster.model.policy import approved_plan
 from steps.core.errors import Refused
 from steps.core.outputs import UNCHANGED
 from steps.runbooks.failover_drill.step import FailoverPreflightOptions, drill_measure, drill_preflight

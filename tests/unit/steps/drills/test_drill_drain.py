@@ -10,7 +10,7 @@ import pytest
 
 from steps.clients.kube import cordon
 from steps.clients.kube.scheduling import selector_matches
-from steps.core.report.text import WIDTH
+from steps.core.text import WIDTH
 from steps.drills.faults.drain.eviction import FINISHED, Action, Decision
 from steps.drills.faults.drain.fault import DrainNode
 from steps.drills.faults.drain.inventory import DisruptionBudget, DrainOptions, NodeInventory, describe_event_pod

@@ -14,8 +14,8 @@ from steps.runbooks.game_day import plan
 from steps.runbooks.node_drain_drill import step as measure
 from steps.runbooks.node_drain_drill import step as preflight
 from steps.runbooks.node_drain_drill.options import may_evict
-from tiphys.runs import arguments
-from tiphys.runs.rules import rules_by_parameter
+from tiphys.argo import arguments
+from tiphys.argo.rules import rules_by_parameter
 from workflows.node_drain_drill import build
 
 TARGET = {"cluster": "demo"}

@@ -7,10 +7,12 @@ import pytest
 
 from steps.clients.kube.workflows import phase_of
 from steps.cluster.locks.cluster_lock import ANNOTATION, ClusterLock, is_stale, read
-from steps.cluster.topology import Topology
+from steps.cluster.model.policy.settings import is_switched_off
+from steps.cluster.state.topology import Topology
 from steps.core.errors import Refused
+from steps.drills.facts import kill_switch_message
 from steps.drills.faults.registry import FAULTS
-from steps.drills.guards import describe_plan, is_switched_off, kill_switch_message, refusals, require_safe
+from steps.drills.guards import describe_plan, refusals, require_safe
 from tests.help.drills.facts import facts, topology
 
 

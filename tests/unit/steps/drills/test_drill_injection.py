@@ -10,7 +10,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core.errors import Refused, Temporary
 from steps.drills.faults.evidence import Target
 from steps.drills.faults.fault import Fault, FaultContext

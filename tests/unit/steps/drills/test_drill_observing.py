@@ -10,12 +10,12 @@ from typing import Any, cast
 import pytest
 
 from steps.clients.mysql.connection import Credentials
-from steps.cluster._switching import routers
-from steps.cluster.client import Kube
-from steps.cluster.resource import Cluster
-from steps.cluster.restarts.restart import RestartEvent
-from steps.cluster.restarts.restart_plan import Method, Plan
-from steps.cluster.topology import Member
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.restarts.restart import RestartEvent
+from steps.cluster.operations.restarts.restart_plan import Method, Plan
+from steps.cluster.operations.switching import routers
+from steps.cluster.state.topology import Member
 from steps.compat.rolling_restart import RunSummary
 from steps.core.errors import BadParameters
 from steps.drills.workload.app_endpoint import AppEndpoint

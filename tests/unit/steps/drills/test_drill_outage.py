@@ -9,7 +9,7 @@ import pytest
 
 from steps.clients.kube.api import ExecResult
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core.errors import StepError
 from steps.drills.faults import outage as outage_faults
 from steps.drills.faults.evidence import Target, new_primary, quorum_loss

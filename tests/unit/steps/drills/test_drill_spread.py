@@ -10,8 +10,8 @@ import pytest
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import TooManyRequests
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.client import Kube
-from steps.cluster.topology import Topology
+from steps.cluster.model.client import Kube
+from steps.cluster.state.topology import Topology
 from steps.drills.faults.drain import spread
 from steps.drills.faults.drain.spread import ColocatedMember, colocated_members
 from steps.drills.faults.fault import FaultContext

@@ -11,9 +11,9 @@ import json
 from pathlib import Path
 from typing import Any, cast
 
-from steps.cluster.client import Kube
 from steps.cluster.locks import cluster_lock, journal
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.drills import measurement
 from steps.drills.report import result
 from steps.drills.workload import verification

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from steps.core.errors import BadParameters
-from steps.drills.abort_limits import AbortLimits, last_acknowledged
+from steps.drills.abort_limits import AbortLimits
 from steps.drills.faults.evidence import Evidence, Proof, first_effect, left_group_at
 from steps.drills.faults.registry import FAULTS
 from steps.drills.faults.samples import MemberSample, PodSample, group_snapshots, pod_sample
@@ -17,7 +17,7 @@ from steps.drills.report import timeline as timeline_module
 from steps.drills.report.page import render
 from steps.drills.report.result import evaluate
 from steps.drills.report.timeline import NEVER_LOST, Moment, bands, phases, timeline
-from steps.drills.workload.attempts import Outcome, outcome_of_error, steady_since, unsteady
+from steps.drills.workload.attempts import Outcome, last_acknowledged, outcome_of_error, steady_since, unsteady
 from tests.help.drills import story
 from tests.help.drills.story import measurement, replace_pod, verified
 

@@ -7,8 +7,8 @@ from typing import Any, cast
 import click
 import pytest
 
-from steps.cluster.client import Kube
-from steps.cluster.resource import Cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import BadParameters
 from steps.drills.options import APP_URL, APP_URL_ANNOTATION
 from steps.drills.workload import http_clients

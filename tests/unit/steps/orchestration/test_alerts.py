@@ -11,8 +11,8 @@ import pytest
 from eventsources.runbooks import LARGEST_ALERTS
 from eventsources.triggerable import WITHHELD, triggerable
 from sensors import tiphys_triggerable
+from steps.clients.kube.workflows import arguments_of
 from steps.orchestration.incidents.targets import cluster_of
-from steps.orchestration.manifest import arguments_of
 from steps.runbooks.dispatch_alerts import rules
 from steps.runbooks.dispatch_alerts.mapping import Action, parse_settings
 from steps.runbooks.dispatch_alerts.payload import describe, parse_alerts

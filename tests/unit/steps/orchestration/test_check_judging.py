@@ -12,15 +12,14 @@ from xml.etree import ElementTree
 import pytest
 
 from steps.backups.status.backups import BackupStatus
+from steps.clients.kube.quantities import quantity
 from steps.clients.mysql import option_file
 from steps.cluster.health import config_drift, placement, servers, storage
 from steps.cluster.health import members as members_judge
-from steps.cluster.health.facts import Route
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, health
-from steps.cluster.health.placement import Note, Placement
-from steps.cluster.health.read_servers import not_after
-from steps.cluster.health.servers import Server
-from steps.cluster.health.storage import Volume, parse_df, quantity
+from steps.cluster.state.facts.read_servers import not_after
+from steps.cluster.state.facts.read_volumes import parse_df
+from steps.cluster.state.facts.values import Note, Placement, Route, Server, Volume
 from steps.core.errors import FoundCritical, FoundWarning
 from steps.orchestration.inspection import judge
 from steps.orchestration.inspection.examine import CheckedCluster

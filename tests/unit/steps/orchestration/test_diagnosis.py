@@ -1,7 +1,8 @@
 """Tests of how the diagnosis combines its causes with the findings of other checks."""
 
 from steps.cluster.health.finding import CRITICAL, Finding, unknown
-from steps.cluster.health.storage import Volume, judge_storage
+from steps.cluster.health.storage import judge_storage
+from steps.cluster.state.facts.values import Volume
 from steps.orchestration.diagnosis.diagnose import Diagnosis
 
 

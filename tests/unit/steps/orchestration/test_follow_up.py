@@ -4,9 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.cluster import client
-from steps.cluster.policy.protection import ASKS
-from steps.cluster.resource import Cluster
+from steps.cluster.model import client
+from steps.cluster.model.policy.protection import ASKS
+from steps.cluster.model.resource import Cluster
 from steps.core.advice import dumps, loads
 from steps.core.submission import submit
 from steps.orchestration.diagnosis import diagnose

@@ -11,7 +11,7 @@ import zstandard
 
 from steps.backups.status.last_run import check_last_backup
 from steps.clients.kube.workflows import nodes_of
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 from steps.orchestration.incidents.own_runs import active_run
 from steps.runbooks.game_day.step import _report_key
 from tests.help.workflows.rendered_templates import built

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from steps.cluster.operator.log import own_lines
+from steps.cluster.model.operator.log import own_lines
 from steps.runbooks.incident_report import report, timeline
 from steps.runbooks.incident_report.cause import diagnose
 from steps.runbooks.incident_report.evidence import Evidence, Gap

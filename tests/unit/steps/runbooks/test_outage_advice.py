@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.health.outage import Outage, explain_outage
-from steps.cluster.topology import Member, View, majority_topology
+from steps.cluster.state.facts.outage import Outage, explain_outage
+from steps.cluster.state.topology import Member, View, majority_topology
 from steps.runbooks.incident_report import wording
 from steps.runbooks.incident_report.cause import diagnose
 from steps.runbooks.incident_report.evidence import ContainerRun, Evidence, MemberState

@@ -9,8 +9,8 @@ import pytest
 
 from eventsources.triggerable import INTERNAL_LABEL, MANUAL_ONLY, triggerable
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.divergence import MemberComparison
-from steps.cluster.topology import Member, View, majority_topology
+from steps.cluster.state.divergence import MemberComparison
+from steps.cluster.state.topology import Member, View, majority_topology
 from steps.core.errors import BadParameters
 from steps.runbooks.rebuild_member.plan import (
     ACCEPTABLE,

@@ -8,11 +8,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.cluster_set import ClusterSet
-from steps.cluster.repair.plan import Kind, Plan, Request, make_plan
-from steps.cluster.repair.pods import FINALIZERS, judge_pod, node_problem
-from steps.cluster.repair.state import FORCING, Pod, Status, Survey
-from steps.cluster.topology import Member, View
+from steps.cluster.operations.repair.plan import Kind, Plan, Request, make_plan
+from steps.cluster.operations.repair.pods import FINALIZERS, judge_pod, node_problem
+from steps.cluster.operations.repair.state import FORCING, Pod, Status, Survey
+from steps.cluster.state.cluster_set import ClusterSet
+from steps.cluster.state.topology import Member, View
 from steps.orchestration.diagnosis.group import outsider_advice, repair_advice
 from steps.orchestration.diagnosis.resources import Resources
 from steps.runbooks.repair_cluster.automatic import restricted

@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from steps.cluster.restarts.restart_plan import (
+from steps.cluster.model.operator.server_container import last_failure
+from steps.cluster.operations.restarts.restart_plan import (
     Method,
     Plan,
     RestartOptions,
     ServerInstance,
     ceil_to_second,
-    last_failure,
     parse_since,
     plan,
     preferred_primary,
@@ -24,7 +24,7 @@ from steps.cluster.restarts.restart_plan import (
 )
 from steps.compat.rolling_restart import describe_dry_run
 from steps.core.errors import BadParameters
-from steps.core.report.text import WIDTH
+from steps.core.text import WIDTH
 from steps.core.timestamps import format_time
 from steps.runbooks.rolling_restart.step import rolling_restart
 from tests.help.cluster.topology import topology

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.password_hash import hash_like
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import BadParameters
 from steps.runbooks.rotate_credentials.plan import (
     Action,

@@ -7,8 +7,8 @@ from typing import Any, cast
 import pytest
 
 from steps.clients.mysql.option_file import has_value, merge_settings, settings_of
-from steps.cluster.client import Kube
-from steps.cluster.config.stored import StoredConfig, operator_variables
+from steps.cluster.model.client import Kube
+from steps.cluster.model.config.stored import StoredConfig, operator_variables
 from steps.core.errors import BadParameters
 from steps.runbooks.set_config.plan import MemberSettings, Plan, config_as_in_spec, config_with_settings
 from steps.runbooks.set_config.settings import forbidden, parse, warnings

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from steps.clients.kube.quantities import amount
-from steps.cluster.config.stored import StoredConfig
-from steps.cluster.health.servers import Server
-from steps.cluster.operator.resources import spec_fragment, with_resources
-from steps.cluster.spec.amounts import GIB, MIB, parse_cpu, parse_pool, resized
-from steps.cluster.spec.gitops import chart_values
+from steps.cluster.model.config.stored import StoredConfig
+from steps.cluster.model.operator.resources import spec_fragment, with_resources
+from steps.cluster.model.spec.amounts import GIB, MIB, parse_cpu, parse_pool, resized
+from steps.cluster.model.spec.gitops import chart_values
+from steps.cluster.state.facts.values import Server
 from steps.core.errors import BadParameters
 from steps.runbooks.set_resources.apply import pod_failure
 from steps.runbooks.set_resources.buffer_pool import Pool, config_with_old_pool, config_with_pool

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from steps.cluster.locks.cluster_lock import ClusterLock
-from steps.cluster.topology import Member, Topology, View
+from steps.cluster.state.topology import Member, Topology, View
 from steps.compat.switch_primary import refusals
 from steps.core.errors import BadParameters, Refused
 from steps.runbooks.switch_primary.plan import Candidate, choose

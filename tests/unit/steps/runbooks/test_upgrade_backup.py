@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from steps.backups.catalog.listing import Backup, Catalog
-from steps.cluster.version_path import parse
+from steps.cluster.model.version_path import parse
 from steps.runbooks.upgrade_cluster.preflight import _backup, parse_request
 
 NOW = datetime(2026, 12, 27, tzinfo=UTC)

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from steps.clients.kube.errors import Forbidden
-from steps.cluster.operator.version import finding, read_operator
-from steps.cluster.version_path import Version
+from steps.cluster.model.operator.version import finding, read_operator
+from steps.cluster.model.version_path import Version
 from tests.help.workflows.roles import may
 
 CLUSTER = {"metadata": {"name": "demo", "annotations": {"mysql.oracle.com/mysql-operator-version": "9.1.0-2.2.2"}}}

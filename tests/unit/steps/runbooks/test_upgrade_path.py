@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from steps.cluster.operator.images import tag_of, unrecoverable
-from steps.cluster.version_path import Back, Finding, Path, Version, parse, upgrade_path
-from steps.core.report.text import WIDTH
+from steps.cluster.model.operator.images import tag_of, unrecoverable
+from steps.cluster.model.version_path import Back, Finding, Path, Version, parse, upgrade_path
+from steps.core.text import WIDTH
 from steps.runbooks.upgrade_cluster.compatibility import Inventory, findings
 from steps.runbooks.upgrade_cluster.plan import Plan
 

@@ -8,9 +8,9 @@ from steps.core import declare
 from steps.core.errors import Refused
 from tests.help.local.engine_simulation import End
 from tests.help.workflows.rendered_templates import RETRY, drill, manifests, play
+from tiphys.argo.nodes import pod_name, rows
 from tiphys.runs.following import tree
 from tiphys.runs.logs import steps_with_pods
-from tiphys.runs.nodes import pod_name, rows
 
 YEAR = 365 * 86400
 # Taken from `allowedUserOverrideFields` in workflow/util/merge.go of Argo Workflows 4.1.2.

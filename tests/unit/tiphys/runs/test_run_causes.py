@@ -8,9 +8,9 @@ from rich.console import Console
 from steps.orchestration.notify.run import Run
 from steps.orchestration.notify.wording import Wording
 from tests.help.orchestration.notify import workflow
+from tiphys.argo.nodes import phase_of, rows
 from tiphys.runs.following import ChangeLines, tree
 from tiphys.runs.listing import run_rows
-from tiphys.runs.nodes import phase_of, rows
 from tiphys.runs.step_messages import StepMessages
 
 QUOTA = 'pods "wf-1" is forbidden: failed quota: team: must specify requests.cpu for: init,wait'

@@ -6,7 +6,7 @@ from rich.console import Console
 
 from steps.clients.kube.failures import next_of
 from steps.core import advice
-from steps.core.declare import CORRECT_THE_REQUEST
+from steps.core.advice import CORRECT_THE_REQUEST
 from tests.help.tiphys.runs_cli import node
 from tiphys.runs.following import ChangeLines, summary, tree
 from tiphys.runs.results import result

@@ -16,13 +16,13 @@ from rich.console import Console
 from steps.core.parameters import CLUSTER_NAME, Parameter
 from tests.help import PROJECT
 from tests.help.tiphys.run_nodes import STEPS, run
-from tiphys.runs.arguments import parameter_errors
+from tiphys.argo.arguments import parameter_errors
+from tiphys.argo.nodes import compact_duration, nodes_of, pod_name, rows, waits_for
+from tiphys.argo.rules import rules_by_parameter, value_error
 from tiphys.runs.following import summary, tree
 from tiphys.runs.listing import ABOUT, in_width, purpose, run_rows, table, template_page
 from tiphys.runs.log_lines import error_in, readable
 from tiphys.runs.logs import steps_with_pods
-from tiphys.runs.nodes import compact_duration, nodes_of, pod_name, rows, waits_for
-from tiphys.runs.rules import rules_by_parameter, value_error
 
 MANIFESTS = PROJECT / "manifests/base/workflows"
 NOW = datetime(2026, 11, 21, 12, 0, 30, tzinfo=UTC)

@@ -9,8 +9,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from eventsources import watch
+from steps.clients.kube.workflows import arguments_of
 from steps.orchestration.incidents.start import Incident, parse_event_time
-from steps.orchestration.manifest import arguments_of
 from steps.runbooks.dispatch_failure.step import Failure, dispatch_failure
 from tests.help import PROJECT
 from tests.help.orchestration.alerts import run_for_change, server_pod

@@ -10,7 +10,7 @@ import pytest
 
 from steps.backups.binlogs.archive.spans import span_of
 from steps.backups.binlogs.members import read_logs
-from steps.backups.binlogs.replay.plan import RecoveryTarget
+from steps.backups.binlogs.recovery_plan import RecoveryTarget
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.loading.rows import Target
 from steps.backups.recovery.run import recover

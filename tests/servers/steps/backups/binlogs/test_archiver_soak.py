@@ -17,13 +17,14 @@ import pytest
 
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.archive.piece_file import open_file
-from steps.backups.binlogs.replay.plan import RecoveryTarget
+from steps.backups.binlogs.recovery_plan import RecoveryTarget
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.recovery.target import find_plan
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.client import CLUSTER_LABEL
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL, ClusterRequest, new_cluster, root_secret
+from steps.cluster.model.client import CLUSTER_LABEL
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.core.errors import Refused, StepError
 from steps.runbooks.backup.step import back_up
 from tests.help.backups.binlogs import assert_holds_once, purge, reset_gtids, sql

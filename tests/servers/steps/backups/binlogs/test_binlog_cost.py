@@ -17,7 +17,7 @@ from steps.backups.binlogs.archive.bundles import BUNDLED_BYTES, bundle_key, rea
 from steps.backups.binlogs.archive.documents import DamagedArchive, encode
 from steps.backups.binlogs.archive.layout import Archive, archives_of, is_piece_key, piece_number
 from steps.backups.binlogs.archive.prefetch import SMALL_BYTES, open_pieces
-from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
+from steps.backups.binlogs.recovery_plan import RecoveryTarget, plan_recovery
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.retention import RetentionRules
 from steps.backups.encryption import Key, Keyring

@@ -12,17 +12,17 @@ import pytest
 
 from steps.backups.binlogs.archive.documents import History, Piece
 from steps.backups.binlogs.archive.layout import Archive, archives_of
-from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
+from steps.backups.binlogs.recovery_plan import RecoveryTarget, plan_recovery
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import read_catalog
-from steps.backups.catalog.manifest import Manifest
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.loading.rows import Target
 from steps.backups.pruning.binlogs import prune_binlogs
 from steps.backups.recovery.run import recover
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import delete_objects, list_uploads
-from steps.cluster import client
+from steps.cluster.model import client
 from steps.runbooks.prune_backups.step import prune_backups
 from tests.help.backups.binlogs import Archived, sql
 from tests.help.backups.server import lone_server, test_address, versity_bucket

@@ -11,7 +11,7 @@ import zstandard
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.replay import feed
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.join_guard import STATEMENT
+from steps.cluster.state.join_guard import STATEMENT
 from steps.core.errors import Refused, StepError
 from tests.help.backups.binlogs import Archived, purge, sql
 from tests.help.backups.recovery import recover_into

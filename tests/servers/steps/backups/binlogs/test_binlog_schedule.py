@@ -19,9 +19,9 @@ from steps.backups.status.binlogs import binlog_status
 from steps.clients.kube.workflows import INSTANCE_LABEL
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
-from steps.cluster._standby.role import Role, change_role, role_of
-from steps.cluster.policy.declaration import JOIN_GUARD
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.standby_role import Role, change_role, role_of
 from steps.core.errors import Temporary
 from steps.orchestration.schedules import idle
 from steps.orchestration.schedules.start import ScheduleProblem

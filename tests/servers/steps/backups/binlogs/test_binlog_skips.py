@@ -4,7 +4,7 @@ import pytest
 
 from steps.backups.binlogs.impact import differences
 from steps.backups.binlogs.impact.analysis import Copy, analyze
-from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
+from steps.backups.binlogs.recovery_plan import RecoveryTarget, plan_recovery
 from steps.backups.catalog.listing import read_catalog
 from steps.core.errors import Refused
 from tests.help.backups.binlogs import Archived, sql

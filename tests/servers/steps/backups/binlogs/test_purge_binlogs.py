@@ -12,8 +12,8 @@ from steps.clients.mysql.binlog.stream import SourceLost, follow
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.client import Kube
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.core.errors import Refused, StepError
 from steps.runbooks.archive_binlogs.history import history_of, open_history
 from tests.help.backups.binlogs import Archived

@@ -13,7 +13,7 @@ import pytest
 from steps.backups.purging.survey import survey
 from steps.clients.mysql.binlog.stream import SourceLost, follow
 from steps.clients.mysql.connection import query
-from steps.cluster.client import Kube
+from steps.cluster.model.client import Kube
 from steps.core.errors import StepError
 from steps.orchestration.inspection.examine import examine
 from tests.help.backups.purge import execute_here, make_members, names, purge, write_files

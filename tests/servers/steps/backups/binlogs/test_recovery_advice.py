@@ -8,7 +8,7 @@ import pytest
 
 from steps.backups.binlogs.archive.documents import Fork, Gap, Piece
 from steps.backups.binlogs.archive.layout import Archive
-from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
+from steps.backups.binlogs.recovery_plan import RecoveryTarget, plan_recovery
 from steps.backups.catalog.listing import read_catalog
 from steps.core.errors import Refused
 from tests.help.s3.pieces import GeneratedArchive

@@ -10,7 +10,7 @@ import pytest
 
 from steps.backups.binlogs.archive.documents import Fork, Gap, Piece, iso
 from steps.backups.binlogs.archive.layout import Archive, archives_of
-from steps.backups.catalog.manifest import BaseReference
+from steps.backups.dump_format.manifest import BaseReference
 from steps.core.errors import BadParameters, FoundCritical, Refused, StepError
 from steps.runbooks.archive_binlogs.bundler import Bundler
 from tests.help.backups.mirror import ONLY_NEWEST

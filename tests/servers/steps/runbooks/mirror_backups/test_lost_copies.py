@@ -8,14 +8,14 @@ import pytest
 
 from steps.backups.binlogs.archive.documents import iso
 from steps.backups.catalog.listing import finished_backups
-from steps.backups.catalog.manifest import BaseReference
+from steps.backups.dump_format.manifest import BaseReference
 from steps.backups.mirror.checks import judge_mirrors
 from steps.backups.mirror.status import FOLDER, MirrorStatus, read_statuses
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
 from steps.backups.status.binlog_checks import judge_archiving, read_archiving
 from steps.clients.s3.inventory import delete_objects, server_time
 from steps.clients.s3.retry import StorageFull
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import BadParameters, FoundCritical
 from steps.runbooks.mirror_backups.buckets import Sides
 from steps.runbooks.mirror_backups.mirror import Mirror, Policy

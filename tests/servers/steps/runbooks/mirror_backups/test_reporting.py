@@ -16,11 +16,11 @@ from steps.backups.catalog.leases import read_lease
 from steps.backups.mirror.checks import judge_mirrors
 from steps.backups.mirror.location import Location
 from steps.backups.mirror.status import MirrorStatus, read_statuses
-from steps.cluster.resource import Cluster
+from steps.clients.kube.workflows import arguments_of
+from steps.cluster.model.resource import Cluster
 from steps.core.caveats import take_caveats
 from steps.core.errors import BadParameters, FoundCritical
 from steps.core.submission import submit
-from steps.orchestration.manifest import arguments_of
 from steps.orchestration.schedules.mirrors import mirror_verification
 from steps.runbooks.check_cluster.step import check_cluster
 from tests.help.backups.server import clear_bucket

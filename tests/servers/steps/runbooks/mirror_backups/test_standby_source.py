@@ -10,9 +10,9 @@ import pytest
 from steps.backups.binlogs.archive.documents import Fork, Gap, Piece
 from steps.backups.binlogs.archive.layout import Archive
 from steps.clients.s3.bucket import Bucket
-from steps.cluster._standby.role import ANNOTATION, Role
-from steps.cluster._standby.status import Successor
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.standby_role import ANNOTATION, Role
+from steps.cluster.state.follower import Successor
 from steps.orchestration.standby.records import Kind, Record, follows, new_standby_id, read_records
 from steps.orchestration.standby.source import Source
 from steps.runbooks.create_standby.options import StandbyOptions

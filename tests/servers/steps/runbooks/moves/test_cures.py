@@ -7,7 +7,7 @@ import mysql.connector
 import pytest
 
 from steps.clients.mysql.connection import query
-from steps.cluster.config.stored import EXTRA_KEY
+from steps.cluster.model.config.stored import EXTRA_KEY
 from steps.core.errors import Refused
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.moving_shop import restart, sql

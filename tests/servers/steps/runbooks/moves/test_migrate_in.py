@@ -12,9 +12,9 @@ from steps.backups.dumping import dump
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.mysql import driver
 from steps.clients.mysql.connection import Credentials, query, session
-from steps.cluster.client import Kube
-from steps.cluster.health.storage import Volume
-from steps.cluster.migration.status import FOR_CHANNEL
+from steps.cluster.model.client import Kube
+from steps.cluster.state.facts.values import Volume
+from steps.cluster.state.move_channel import FOR_CHANNEL
 from steps.core import advice
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.registry import steps_of

@@ -19,8 +19,8 @@ from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import VARIABLES
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.backups.scratch.load import load_part
 from steps.backups.scratch.recovery import ScratchRecovery
 from steps.backups.swap.catalog import read_catalog as read_live_catalog
@@ -29,9 +29,9 @@ from steps.backups.swap.old_rows import compare_old_tables
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.inventory import server_time
-from steps.cluster.policy import approved_plan
-from steps.cluster.resource import Cluster
-from steps.cluster.restores.state import read_restores
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.restores.state import read_restores
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError
 from steps.core.outputs import UNCHANGED
 from steps.runbooks.recover_table import step

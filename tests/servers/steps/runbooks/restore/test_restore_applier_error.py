@@ -6,10 +6,10 @@ from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
 from steps.backups.loading import appliers, rows
-from steps.backups.loading.load import restore_from
-from steps.backups.loading.primary import on_primary
 from steps.backups.loading.unlogged import never_alone
 from steps.backups.loading.write_set_history import HISTORY
+from steps.backups.restoring.load import restore_from
+from steps.backups.restoring.primary import on_primary
 from steps.runbooks.backup.step import back_up
 from tests.help.backups.binlogs import sql
 from tests.help.backups.server import alone

@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 import pytest
 
 from steps.backups.catalog.leases import active_leases
-from steps.cluster.policy import approved_plan, protection
-from steps.cluster.policy.declaration import PROTECTED
+from steps.cluster.model.policy import approved_plan, protection
+from steps.cluster.model.policy.declaration import PROTECTED
 from steps.core.errors import Refused
 from steps.runbooks.restore.find_backup import find_backup
 from steps.runbooks.restore.step import restore

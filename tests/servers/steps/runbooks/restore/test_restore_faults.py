@@ -15,8 +15,8 @@ from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading import gtids as load_gtids
 from steps.backups.loading import indexes as load_indexes
 from steps.backups.loading import objects as load_objects
-from steps.backups.loading.load import RestoreOutputs, check_empty, restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import RestoreOutputs, check_empty, restore_from
 from steps.clients.mysql.connection import Credentials, query, session
 from steps.core.errors import Refused, StepError, Temporary
 from tests.help.backups.sample_dump import SAMPLE_DUMP, SUMS, BreakingSource, assert_restored, phase

@@ -7,10 +7,10 @@ import json
 import pytest
 
 from steps.backups.dump_format.layout import INSTANCE, backup_prefix
-from steps.backups.loading import cloning
+from steps.backups.restoring import cloning
 from steps.clients.s3.bucket import Bucket
-from steps.cluster import client
-from steps.cluster.resource import Cluster
+from steps.cluster.model import client
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused
 from steps.runbooks.restore import find_backup as module
 from steps.runbooks.restore.find_backup import find_backup

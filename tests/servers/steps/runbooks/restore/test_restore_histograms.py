@@ -10,11 +10,11 @@ from steps.backups.dump_format.histograms import read_histograms
 from steps.backups.dump_format.layout import Histogram, backup_prefix
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster.topology import majority_topology, read_views
+from steps.cluster.state.topology import majority_topology, read_views
 from steps.runbooks.backup.step import back_up
 from tests.help.mysql.group import ROOT
 

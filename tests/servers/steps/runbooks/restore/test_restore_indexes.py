@@ -12,8 +12,8 @@ import pytest
 from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading import indexes as load_indexes
 from steps.backups.loading.indexes import SplitDefinition, split_definition
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from tests.help.backups.sample_dump import SAMPLE_DUMP, SUMS, edit
 from tests.help.killing import Killed

@@ -9,12 +9,12 @@ import pytest
 
 from steps.backups.binlogs.archive.documents import Gap, History, Piece, iso
 from steps.backups.binlogs.archive.layout import Archive
-from steps.backups.binlogs.replay.plan import RecoveryTarget
-from steps.backups.catalog.manifest import Manifest
+from steps.backups.binlogs.recovery_plan import RecoveryTarget
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.recovery import target as recovery_target
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.inventory import delete_objects
-from steps.cluster.resource import Cluster
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused
 from steps.runbooks.restore import request
 

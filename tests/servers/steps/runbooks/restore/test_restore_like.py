@@ -9,15 +9,16 @@ from dataclasses import replace
 
 import pytest
 
-from steps.backups.catalog.manifest import MANIFEST
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.encryption import Cipher, Keyring
 from steps.backups.like import planned_servers
 from steps.backups.scratch.cluster import create_or_resume
 from steps.backups.scratch.records import VerificationRequest
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.spec.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest, new_cluster
-from steps.cluster.spec.source import SourceSpec
+from steps.cluster.model.labels import DRILLS_LABEL, ENVIRONMENT_LABEL
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.spec.source import SourceSpec
 from steps.core.errors import BadParameters, Refused
 from steps.runbooks.backup.operator.manifest import Origin, write_manifest
 from steps.runbooks.deploy_cluster.step import create_or_update

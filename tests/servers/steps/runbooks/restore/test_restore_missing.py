@@ -16,9 +16,9 @@ from steps.backups.dump_format.layout import Histogram, backup_prefix
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import FolderSource, S3Source, Source, read_all
-from steps.backups.loading.load import RestoreOutputs, restore_from
 from steps.backups.loading.missing import read_missing
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import RestoreOutputs, restore_from
 from steps.clients.mysql.connection import query, quoted, session
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError

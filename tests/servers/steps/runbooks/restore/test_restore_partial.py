@@ -13,8 +13,8 @@ from steps.backups.dump_format.coverage import Coverage
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import FolderSource, S3Source
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.core.errors import Refused
 from steps.runbooks.backup.step import back_up

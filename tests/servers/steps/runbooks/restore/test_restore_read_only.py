@@ -5,8 +5,8 @@ import pytest
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.backups.swap import replace
 from steps.core.errors import StepError
 from steps.runbooks.backup.step import BackupJob, back_up

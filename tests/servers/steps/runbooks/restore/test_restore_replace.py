@@ -11,16 +11,16 @@ import pytest
 
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import FolderSource
-from steps.backups.loading import load as load_run
 from steps.backups.loading import objects as load_objects
 from steps.backups.loading import rows as load_rows
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.chunk_stream import DamagedChunk
 from steps.backups.loading.rows import Target
+from steps.backups.restoring import load as load_run
 from steps.backups.swap import displaced_tables
 from steps.clients.mysql.connection import query, session
-from steps.cluster.restores.scope import Scope, read_existing_objects
-from steps.cluster.restores.state import ROLLED_BACK
+from steps.cluster.state.restores.scope import Scope, read_existing_objects
+from steps.cluster.state.restores.state import ROLLED_BACK
 from steps.core.errors import BadParameters, Refused, StepError
 from tests.help.backups.sample_dump import SAMPLE_DUMP, SUMS, flip, restore, sums, with_library, with_manifest
 from tests.help.backups.sample_dump import dump as dump  # Imported as a pytest fixture.

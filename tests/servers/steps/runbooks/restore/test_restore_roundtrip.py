@@ -9,11 +9,11 @@ import pytest
 from steps.backups.catalog.listing import find_backup
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.loading.chunk_stream import DamagedChunk
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, quoted, session
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.topology import majority_topology, read_views
+from steps.cluster.state.topology import majority_topology, read_views
 from steps.runbooks.backup.step import back_up
 from tests.help.mysql.features import without_vectors
 from tests.help.mysql.group import MEMBER, ROOT, Server

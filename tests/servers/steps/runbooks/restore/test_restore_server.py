@@ -13,12 +13,12 @@ from typing import Any
 import pytest
 import zstandard
 
-from steps.backups.catalog.manifest import Manifest
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.loading import rows as load_rows
 from steps.backups.loading.chunk_stream import DamagedChunk
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import query, session
-from steps.cluster.restores.state import DAMAGED
+from steps.cluster.state.restores.state import DAMAGED
 from steps.core.errors import Refused, StepError
 from steps.runbooks.restore.step import restore_from
 from tests.help.backups.sample_dump import (
@@ -396,7 +396,7 @@ import sys, time
 from pathlib import Path
 from steps.backups.loading import rows as load_rows
 from steps.backups.loading.chunk_stream import RowBatches
-from steps.backups.loading.load import restore_from
+from steps.backups.restoring.load import restore_from
 from steps.backups.dump_format.source import FolderSource
 from steps.clients.mysql.connection import Credentials
 

@@ -12,16 +12,16 @@ from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import S3Source
 from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.dumping import dump
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import prepare_cluster
 from steps.backups.recovery import conflicts
 from steps.backups.recovery import run as recovery
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
-from steps.cluster.health.prepared_xa import judge_prepared, read_long_prepared
-from steps.cluster.health.read_servers import read_server
-from steps.cluster.operator.accounts import create_admin_statements
-from steps.cluster.spec.innodbcluster import new_password
+from steps.cluster.health.data import judge_prepared
+from steps.cluster.model.spec.innodbcluster import new_password
+from steps.cluster.state.facts.read_servers import read_long_prepared, read_server
+from steps.cluster.state.operator.accounts import create_admin_statements
 from steps.core.errors import Refused, StepError, Temporary
 from steps.runbooks.backup import step
 from steps.runbooks.restore import live_source

@@ -6,9 +6,9 @@ from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.backups.loading.strict_mode import may_have_lenient_table
+from steps.backups.restoring.load import restore_from
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.clients.mysql.held_gtids import executed
 from steps.core.errors import Refused

@@ -13,8 +13,8 @@ import mysql.connector
 import pytest
 
 from steps.backups.dump_format.source import FolderSource
-from steps.backups.loading.load import RestoreOutputs, restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import RestoreOutputs, restore_from
 from steps.backups.swap import old_snapshots, short_locks
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket

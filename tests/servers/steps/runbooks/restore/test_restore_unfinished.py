@@ -9,10 +9,10 @@ from datetime import UTC, datetime
 import pytest
 
 from steps.backups.catalog.leases import active_leases
-from steps.backups.loading import stored_request as restore_request
-from steps.backups.loading import unfinished as restore_unfinished
 from steps.backups.physical.seeding import choice, seed
-from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST
+from steps.backups.restoring import stored_request as restore_request
+from steps.backups.restoring import unfinished as restore_unfinished
+from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST
 from steps.core.errors import BadParameters, Refused
 from steps.runbooks.backup.step import backup
 from steps.runbooks.deploy_cluster.step import create_or_update

@@ -9,8 +9,8 @@ import pytest
 
 from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading import unlogged
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.held_gtids import executed
 from tests.help.backups.sample_dump import SAMPLE_DUMP, assert_restored

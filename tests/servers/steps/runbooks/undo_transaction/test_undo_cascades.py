@@ -12,7 +12,7 @@ from functools import partial
 import mysql.connector
 import pytest
 
-from steps.backups.binlogs.replay import member_pieces
+from steps.backups.binlogs import member_pieces
 from steps.clients.mysql.connection import query
 from tests.help.backups.binlogs import Archived, plain_session, purge, sql
 from tests.help.backups.server import test_address

@@ -13,8 +13,9 @@ import pytest
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.locks import cluster_lock
-from steps.cluster.policy import approved_plan
-from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, ClusterRequest, new_cluster
+from steps.cluster.model.labels import ENVIRONMENT_LABEL
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Incomplete, Refused, Temporary
 from steps.core.outputs import UNCHANGED
 from steps.runbooks.undo_transaction import step

@@ -8,7 +8,7 @@ import pytest
 from steps.backups.binlogs.archive.documents import Fork
 from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.binlogs.commits import read_commits
-from steps.cluster.join_guard import STATEMENT
+from steps.cluster.state.join_guard import STATEMENT
 from steps.core.errors import Temporary
 from steps.runbooks.undo_transaction.source import Log
 from tests.help.backups.binlogs import purge, sql

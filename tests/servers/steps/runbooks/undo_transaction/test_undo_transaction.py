@@ -13,7 +13,7 @@ from steps.backups.binlogs.archive.documents import Fork
 from steps.backups.binlogs.archive.layout import Archive
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.work_tables import remove_leftovers
+from steps.cluster.state.work_tables import remove_leftovers
 from steps.core.errors import Temporary
 from steps.runbooks.undo_transaction.report import write_reports
 from steps.runbooks.undo_transaction.server import Server

@@ -17,8 +17,8 @@ from typing import Any
 
 import pytest
 
-from steps.backups.catalog.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.layout import backup_prefix
+from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import Keyring
@@ -26,7 +26,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.scratch.records import ORDER, DataResult, TableResult, UserQuery, VerificationRequest, dump_record
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.topology import majority_topology, read_views
+from steps.cluster.state.topology import majority_topology, read_views
 from steps.core.errors import BadParameters, StepError
 from steps.runbooks.backup.step import back_up
 from steps.runbooks.verify_backup.checks import check_data

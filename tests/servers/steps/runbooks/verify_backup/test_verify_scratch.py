@@ -10,11 +10,11 @@ import pytest
 from steps.backups.scratch import cluster as verify_scratch
 from steps.backups.scratch.cluster import LABEL, create_or_resume, orphans, remove, scratch_cluster, scratch_name
 from steps.clients.kube.workflows import OVER
-from steps.cluster.client import Kube
 from steps.cluster.locks import journal
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
-from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Refused, Temporary
 from steps.core.parameters import CLUSTER_NAME
 from steps.runbooks.reap import step as reaping

@@ -11,8 +11,8 @@ import pytest
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.source import S3Source
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.backups.scratch.cluster import stop_events
 from steps.backups.scratch.recovery import ScratchRecovery
 from steps.clients.mysql.connection import query, session

@@ -13,8 +13,8 @@ from steps.backups.catalog.listing import read_catalog
 from steps.backups.comparison import checksums
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.source import S3Source
-from steps.backups.loading.load import restore_from
 from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.runbooks.verify_backup.compare import CompareOptions
 from steps.runbooks.verify_backup.replay import check_archive

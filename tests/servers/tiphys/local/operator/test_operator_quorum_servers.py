@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import query
-from steps.cluster.health import read_outage
-from steps.cluster.topology import majority_topology, read_views
+from steps.cluster.state.facts import outage
+from steps.cluster.state.topology import majority_topology, read_views
 from tests.help.local.operator import member
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import REPLICATION, ROOT, mysql_group
@@ -105,11 +105,11 @@ def test_group_stuck_on_an_old_incarnation_is_detected_and_restarts_without_loss
         with pytest.raises(SqlError, match="4118|majority"):
             rows(left, f"SET GLOBAL group_replication_force_members='127.0.0.1:{left.group_port}'")
         assert not names_old_incarnation(left.address, admin, 30)
-        monkeypatch.setattr(read_outage, "STUCK_SECONDS", 1)
+        monkeypatch.setattr(outage, "STUCK_SECONDS", 1)
 
         def is_reported_as_stuck() -> bool:
             topology = majority_topology("demo", 2, *read_views({"demo-0": left.address}, ROOT))
-            return read_outage.is_stuck_alone(topology, ROOT, 5.0)
+            return outage.is_stuck_alone(topology, ROOT, 5.0)
 
         assert not is_reported_as_stuck()
 

@@ -9,9 +9,10 @@ from steps.backups.purging.survey import Server, Survey, archive_reader, cluster
 from steps.backups.purging.volume import parse_header
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.cluster_set import ClusterSet
-from steps.cluster.health.storage import Volume, judge_storage
-from steps.orchestration.inspection.space import remedy
+from steps.cluster.health.storage import judge_storage
+from steps.cluster.state.cluster_set import ClusterSet
+from steps.cluster.state.facts.values import Volume
+from steps.orchestration.diagnosis.space import remedy
 
 GIB, HOUR, DAY = 2**30, 3600, 86400
 

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.backups.loading import cloning
-from steps.cluster.resource import Cluster
-from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.backups.restoring import cloning
+from steps.cluster.model.labels import BINLOGS_LABEL
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import Temporary
 
 

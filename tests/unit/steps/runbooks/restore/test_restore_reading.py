@@ -10,17 +10,17 @@ from typing import Any
 import pytest
 import zstandard
 
+from steps.backups.documents import InvalidDump
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.ddl_reader import create_table, statements, table_shape
-from steps.backups.dump_format.layout import InvalidDump
 from steps.backups.dump_format.metadata import ChunkFile, read_plan
 from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading.chunk_stream import ChunkRows, DamagedChunk, RowBatches
 from steps.backups.loading.objects import _parse_account
-from steps.backups.loading.primary import wait_for_primary
 from steps.backups.loading.statements import load_statement
+from steps.backups.restoring.primary import wait_for_primary
 from steps.clients.mysql.connection import Credentials
-from steps.cluster.topology import Member, Topology, View
+from steps.cluster.state.topology import Member, Topology, View
 from steps.core.errors import Temporary
 from steps.core.log import Progress
 from tests.help.backups.sample_dump import SAMPLE_DUMP
@@ -239,8 +239,8 @@ def test_wait_for_primary_skips_unreachable_and_read_only_primaries(monkeypatch:
             Topology("demo", 3),
         ]
     )
-    monkeypatch.setattr("steps.backups.loading.primary.read_topology", lambda *_, **__: next(seen))
-    monkeypatch.setattr("steps.backups.loading.primary.require_writable", lambda *_: None)
+    monkeypatch.setattr("steps.backups.restoring.primary.read_topology", lambda *_, **__: next(seen))
+    monkeypatch.setattr("steps.backups.restoring.primary.require_writable", lambda *_: None)
     kube: Any = None
     assert wait_for_primary(kube, "demo", Credentials("root", "x")) == "127.98.0.9"
     with pytest.raises(Temporary, match="no primary that accepts writes"):

@@ -13,7 +13,7 @@ from steps.backups.loading.settings_plan import (
     startup_conflicts,
     unapplied_settings,
 )
-from steps.cluster.spec.innodbcluster import my_cnf
+from steps.cluster.model.spec.innodbcluster import my_cnf
 from steps.core.errors import Refused
 from tests.help.backups.sample_dump import SAMPLE_DUMP
 

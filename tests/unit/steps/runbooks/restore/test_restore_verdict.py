@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from steps.backups.loading.load import RestoreOutputs
+from steps.backups.restoring.load import RestoreOutputs
 from steps.core.errors import Incomplete
 from steps.runbooks.restore import step
 
@@ -39,7 +39,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
         "wait_for_primary": "127.0.0.1",
         "read_topology": SimpleNamespace(members=(), online=1),
     }.items():
-        monkeypatch.setattr(f"steps.backups.loading.primary.{name}", lambda *_, value=value, **__: value)
+        monkeypatch.setattr(f"steps.backups.restoring.primary.{name}", lambda *_, value=value, **__: value)
     monkeypatch.setattr(step.Target, "session", session)
     monkeypatch.setattr(step, "conclude", lambda kube, cluster, primary, outputs, is_new: outputs)
 
@@ -68,6 +68,6 @@ def test_incomplete_restore_succeeds_with_accept_missing() -> None:
 
 def test_restore_that_loses_a_member_is_incomplete(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(step, "restore_from", lambda *_, **__: replace(MISSING, verdict="complete", missing_objects=""))
-    monkeypatch.setattr("steps.backups.loading.primary.wait_for_members", lambda *_: "demo-2")
+    monkeypatch.setattr("steps.backups.restoring.primary.wait_for_members", lambda *_: "demo-2")
     with pytest.raises(Incomplete, match=r"member demo-2 \(left the group"):
         run()

@@ -21,7 +21,7 @@ from steps.backups.scratch.records import (
     load_record,
 )
 from steps.core.errors import BadParameters
-from steps.core.report.text import format_bytes, format_duration
+from steps.core.text import format_bytes, format_duration
 from steps.runbooks.verify_backup import page as verify_page
 from steps.runbooks.verify_backup.report import summary
 from steps.runbooks.verify_backup.verdict import judge

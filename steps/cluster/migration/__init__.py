@@ -1,1 +1,0 @@
-"""A cluster that is moving in from a running server: its record and its replication channel."""

@@ -1,0 +1,1 @@
+"""What a cluster is: its Kubernetes objects, spec, settings, labels and annotations."""

@@ -1,0 +1,21 @@
+"""The keys of labels and annotations that both specs and policies use."""
+
+from __future__ import annotations
+
+DRILLS_LABEL, ENVIRONMENT_LABEL = "tiphys.dev/drills", "tiphys.dev/environment"
+BACKUPS_LABEL = "tiphys.dev/backups"
+"""If this label is "on", backups of the cluster are created, verified and pruned on schedule."""
+BINLOGS_LABEL = "tiphys.dev/binlogs"
+"""If this label is "on", every transaction is archived for point-in-time recovery."""
+GAME_DAY_LABEL = "tiphys.dev/game-day"
+
+ZONE_LABEL = "topology.kubernetes.io/zone"
+
+SCRATCH_LABEL = "tiphys.dev/scratch"
+"""Label of a temporary cluster. Its value is the name of the workflow that created the cluster and will delete it."""
+
+CREATED_BY_ANNOTATION = "tiphys.dev/created-by"
+"""Annotation that names the workflow whose restore step created the cluster.
+
+If deploy-cluster runs later in the same workflow, it treats the existing cluster as new.
+"""

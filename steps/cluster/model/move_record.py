@@ -1,0 +1,181 @@
+"""The record of a move. It is an annotation, so that the source can be made writable while the cluster is down."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from enum import StrEnum
+from typing import Any
+
+from steps.clients.kube.retry import retry_on_conflict
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.core.advice import Advice, Risk, manual
+from steps.core.errors import Refused, StepError
+from steps.core.submission import submit
+
+ANNOTATION = "tiphys.dev/move"
+
+
+class Phase(StrEnum):
+    COPYING = "copying"
+    FOLLOWING = "following"
+    PAUSED = "paused"
+    FREEZING = "freezing"
+    """The source may be read-only."""
+    REVERTING = "reverting"
+    OPENING = "opening"
+    """The point of no return has passed."""
+    DONE = "done"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Move:
+    """The state of a move.
+
+    Attributes:
+        uid: The InnoDBCluster's UID. A copy of the resource ignores the record.
+        id: A UUID for this copy of the data, under which the cluster numbers transactions that have no GTID.
+        login: The account in `secret`, quoted for SQL.
+        server: The source's UUID.
+        skips_start: Whether skip_replica_start was persisted before the move.
+        file: With `offset`, a position in the source's binary log up to which the cluster has applied everything.
+        executed: The cluster's GTID set at exactly that position.
+        accounts: User and host of the accounts that the move has created.
+        unlock: The accounts that are locked until the move ends.
+        events: Schema and name of the events that the cut-over enables.
+        read_only: The source's read_only, super_read_only and persisted super_read_only before the cut-over. It is
+            empty if a person must make the source read-only.
+        run: The workflow that has started the copy or the cut-over, or has finished the move.
+        frozen_at: Unix time from which the source has accepted no writes.
+        downtime: Seconds from then until the cluster was opened.
+        status: The channel's state at `status_at`, for `tiphys clusters`, which cannot connect to MySQL.
+        json_types: Whether the copy has kept the types of the values in JSON documents.
+        host_map: The new host for the accounts with each host, or for each single account as ``user@host``.
+        has_cut_over: Whether a cut-over has opened the cluster.
+    """
+
+    cluster: str
+    uid: str
+    id: str
+    secret: str
+    login: str
+    server: str
+    has_gtids: bool
+    include: Sequence[str] = ()
+    exclude: Sequence[str] = ()
+    skips_start: bool = False
+    phase: str = Phase.COPYING
+    file: str = ""
+    offset: int = 0
+    executed: str = ""
+    accounts: Sequence[Sequence[str]] = ()
+    unlock: Sequence[Sequence[str]] = ()
+    events: Sequence[Sequence[str]] = ()
+    read_only: Sequence[str] = ()
+    run: str = ""
+    frozen_at: float = 0
+    downtime: float = 0
+    status: str = ""
+    status_at: str = ""
+    lag: int | None = None
+    json_types: bool = False
+    host_map: Mapping[str, str] = field(default_factory=dict)
+    has_cut_over: bool = False
+
+    def __post_init__(self) -> None:
+        if self.downtime:  # Stored records and callers of earlier releases give only the downtime.
+            object.__setattr__(self, "has_cut_over", True)
+
+    @property
+    def is_cutting_over(self) -> bool:
+        return self.phase in (Phase.FREEZING, Phase.REVERTING, Phase.OPENING)
+
+    def advice(self, reason: str) -> Advice:
+        """Return the advice to continue the move."""
+        if self.is_cutting_over:
+            return submit("cut-over", reason, Risk.DOWNTIME, cluster=self.cluster, dry_run=False)
+        return submit("migrate-in", reason, cluster=self.cluster, source=self.secret)
+
+    def remove_access(self, namespace: str) -> list[Advice]:
+        action, sql = "As an administrator of the source, run", f"DROP USER {self.login};"
+        if self.read_only:  # read_only stays on meanwhile.
+            sql = f"SET GLOBAL super_read_only = OFF;\n{sql}\nSET GLOBAL super_read_only = ON;"
+        elif self.has_cut_over:
+            action = "After the last application has left the source, delete it, or make it writable and run"
+        return [
+            manual(f"{action}:\n{sql}", "The move no longer needs its account."),
+            manual(
+                f"Delete it:\nkubectl delete secret {self.secret} -n {namespace}", "Its Secret is no longer needed."
+            ),
+        ]
+
+    def start_over(self) -> Advice:
+        reason = "Copy the source again. This deletes the cluster's copy, with any changes that were made only there."
+        return submit("migrate-in", reason, Risk.DATA_LOSS, cluster=self.cluster, source=self.secret, start_over=True)
+
+
+def last_move(cluster: Cluster) -> Move | None:
+    """Return a cluster's move, even if it has ended."""
+    try:
+        move = Move(**json.loads(cluster.annotations[ANNOTATION]))
+    except (KeyError, ValueError, TypeError):
+        return None
+    return move if move.uid == cluster.uid else None
+
+
+def active_move(cluster: Cluster) -> Move | None:
+    move = last_move(cluster)
+    return move if move and move.phase != Phase.DONE else None
+
+
+def store(kube: Kube, cluster: Cluster, move: Move | None) -> None:
+    """Replace or remove the record. Raise Conflict if the InnoDBCluster has changed since it was read."""
+    patch = {"metadata": {"annotations": {ANNOTATION: move and _to_json(move)}}}
+    kube.patch_cluster(cluster.name, patch, resource_version=cluster.resource_version)
+
+
+def _to_json(move: Move) -> str:
+    values = asdict(move)
+    # Released versions ignore a record with an unknown key, and recognize a cut-over by a downtime that is not zero.
+    if values.pop("has_cut_over"):
+        values["downtime"] = move.downtime or 0.001
+    return json.dumps(values)
+
+
+def update(kube: Kube, move: Move, **changes: Any) -> Move:
+    """Change fields of the record, unless another run has changed its phase. A rollback thus excludes a late step."""
+
+    def change() -> Move:
+        cluster = kube.cluster(move.cluster)
+        stored = last_move(cluster)
+        if not stored or (stored.id, stored.phase, stored.run) != (move.id, move.phase, move.run):
+            raise StepError(f"Another run has changed the move into {move.cluster}.")
+        store(kube, cluster, changed := replace(stored, **changes))
+        return changed
+
+    return retry_on_conflict(change, f"The move into {move.cluster} could not be recorded")
+
+
+def move_refusals(cluster: Cluster, *, changes_data: bool) -> tuple[list[str], list[Advice]]:
+    """Return the reason and the advice for refusing a runbook that changes data, or that disrupts servers."""
+    move = active_move(cluster)
+    if not move or (move.phase == Phase.PAUSED and not changes_data):
+        return [], []
+    reason = f"{move.cluster} is moving in from the server in Secret {move.secret}, and this runbook would"
+    if move.phase != Phase.FOLLOWING:
+        return [f"{reason} disturb that"], [move.advice("Continue the move first.")]
+    if changes_data:
+        finish = submit("cut-over", "Finish the move first.", cluster=move.cluster, dry_run=True)
+        return [f"{reason} make the copy differ from it"], [finish]
+    why = "Pause the move, and repeat this run. Then run migrate-in to continue."
+    pause = submit("migrate-in", why, cluster=move.cluster, pause=True)
+    return [f"{reason} break the replication channel: first run migrate-in with pause=true"], [pause]
+
+
+def require_no_move(cluster: Cluster) -> None:
+    """Refuse a change of data during a move."""
+    reasons, advice = move_refusals(cluster, changes_data=True)
+    if reasons:
+        raise Refused.because(reasons, advice=advice)

@@ -1,0 +1,144 @@
+"""Plans a new cluster, with the obstacles that its namespace shows beforehand, and creates it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+
+from steps.clients.kube.errors import Invalid
+from steps.clients.kube.pods import name_of
+from steps.clients.kube.quantities import amount
+from steps.clients.kube.workflows import arguments_of, template_of
+from steps.clients.mysql.option_file import settings_of
+from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.labels import CREATED_BY_ANNOTATION
+from steps.cluster.model.operator.data_volumes import class_in_spec, size_in_spec, working_classes
+from steps.cluster.model.operator.resources import spec_resources
+from steps.cluster.model.policy.production import is_production
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec import quota, sizing
+from steps.cluster.model.spec.amounts import format_amount
+from steps.cluster.model.spec.build import build_cluster, memory_shortage
+from steps.cluster.model.spec.certificates import certificate_problem, choose_secrets
+from steps.cluster.model.spec.containers import container_lists, server_memory
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, claim_name, new_password, root_secret
+from steps.cluster.model.spec.profiles import PROFILES, Profiles, read_profiles
+from steps.cluster.model.spec.references import missing_objects
+from steps.cluster.model.spec.source import SourceSpec
+from steps.cluster.model.tls import trust_for
+from steps.core.advice import Advice
+from steps.core.documents import lookup
+from steps.core.errors import BadParameters, Refused
+from steps.core.log import log
+from steps.core.text import sentence
+
+
+def plan_cluster(kube: Kube, name: str, request: ClusterRequest, source: SourceSpec | None = None) -> Cluster:
+    """Return the InnoDBCluster to create. Nothing is changed.
+
+    Raises:
+        BadParameters: A setting or a profile is invalid.
+        Refused: The cluster could not start, or Tiphys could not verify its certificates.
+    """
+    profiles = read_profiles(kube, request.profile)
+    resource = build_cluster(name, request, profiles, source)
+    if profiles:
+        _check_profiles(kube, resource, profiles)
+    quota.fit_quota(kube, resource)
+    spec = resource.spec
+    problems = []
+    if not spec.get("tlsUseSelfSigned"):
+        choose_secrets(kube, spec, source.name if source else name, name)
+        problems.append(certificate_problem(kube, spec, name, request.servers))
+    if missing := missing_objects(kube, spec):
+        problems.insert(0, f"create {', '.join(missing)} in namespace {kube.namespace}")
+    if problems := list(filter(None, problems)):
+        origin = f"the spec of {source.name}" if source else "its profile"
+        raise Refused(
+            f"{name} cannot start with {origin}, so nothing was created. Fix the following and start the run again: "
+            f"{'; '.join(problems)}."
+        )
+    _check_limits(kube, resource)
+    trust_for(kube, resource)
+    return resource
+
+
+def _check_profiles(kube: Kube, resource: Cluster, profiles: Profiles) -> None:
+    """Have the API server check the fields that the profiles set, so that those of any operator version are known."""
+    cure = f"Correct the ConfigMap {PROFILES}. Nothing was created."
+    used = {"secretName", *profiles.default, *(key for profile in profiles.named for key in profile)}
+    spec = {key: value for key, value in resource.spec.items() if key in used}
+    try:
+        kube.create(CLUSTERS, {**resource, "spec": spec}, dry_run=True, strict=True)
+    except Invalid as error:
+        raise BadParameters(f"Kubernetes rejects the profile: {error.reason}. {cure}") from error
+    for containers in container_lists(resource.spec):
+        for container in containers.without_image():
+            known = ", ".join(containers.names)
+            raise BadParameters(f"The container {container['name']} has no image, and is not one of {known}. {cure}")
+
+
+def _check_limits(kube: Kube, resource: Cluster) -> None:
+    quotas, limit_ranges = quota.read_limits(kube)
+    admitted = quota.with_defaults(resource, limit_ranges)
+    settings = settings_of(resource.mycnf)
+    default_limit = 0 if _memory_limit(resource) else _memory_limit(admitted)
+    if 0 < default_limit < sizing.needed_memory(sizing.pool_in(settings)):
+        reason = f"a LimitRange gives the servers a default limit, and {memory_shortage(default_limit, settings)}"
+        memory = format_amount("memory", sizing.sufficient_memory(settings))
+        raise Refused.because([reason], advice=_repeat_with_memory(kube, sentence(reason), memory))
+    claims = {claim_name(resource.name, ordinal) for ordinal in range(resource.server_count)}
+    new_claims = claims - set(map(name_of, kube.all("persistentvolumeclaims")))
+    usage = quota.usage_of(admitted, len(new_claims))
+    reasons = quota.range_refusals(admitted, limit_ranges)
+    reasons += quota.exceeded_quotas(list(filter(quota.counts_all_servers, quotas)), usage)
+    if reasons:
+        raise Refused.because(reasons)
+
+
+def _repeat_with_memory(kube: Kube, reason: str, memory: str) -> list[Advice]:
+    name = os.environ.get("TIPHYS_WORKFLOW")
+    run = kube.find("workflows", name) if name else None
+    if not run or not template_of(run):
+        return []
+    return [Advice(reason=reason, runbook=template_of(run), parameters=arguments_of(run) | {"memory": memory})]
+
+
+def _memory_limit(resource: Cluster) -> int:
+    return int(amount(lookup(spec_resources(resource), "limits", "memory")))
+
+
+def creation_warnings(kube: Kube, resource: Cluster, source: SourceSpec | None = None) -> Iterator[str]:
+    """Yield the possible problems of a planned cluster that do not cause a refusal."""
+    storage_class = class_in_spec(resource)
+    if storage_class and storage_class not in working_classes(kube.all("persistentvolumeclaims")):
+        yield (
+            f"no volume in this namespace has the storage class {storage_class} yet. If this Kubernetes cluster "
+            "lacks it, set storage-class"
+        )
+    if source and amount(size_in_spec(resource)) < amount(source.storage):
+        yield f"the volumes get {size_in_spec(resource)}, but those of {source.name} have {source.storage}"
+    limit = _memory_limit(quota.with_defaults(resource, quota.read_limits(kube)[1]))
+    settings = settings_of(resource.mycnf)
+    if limit and not sizing.server_size(limit, settings).fits:
+        yield memory_shortage(limit, settings)
+    if is_production(resource.labels) and not server_memory(resource.spec):
+        yield "the servers request no memory, so a node under pressure evicts them first. Set memory or profile"
+
+
+def preview_cluster(kube: Kube, name: str, request: ClusterRequest, source: SourceSpec | None) -> Cluster:
+    """Plan a cluster that a later step will create, and log the warnings."""
+    resource = plan_cluster(kube, name, request, source)
+    for warning in creation_warnings(kube, resource, source):
+        log("warning-given", message=f"{name}: {warning}.")
+    return resource
+
+
+def create_cluster(kube: Kube, resource: Cluster) -> Cluster:
+    """Create a planned InnoDBCluster, and its root Secret unless that exists."""
+    if run := os.environ.get("TIPHYS_WORKFLOW"):
+        resource["metadata"].setdefault("annotations", {})[CREATED_BY_ANNOTATION] = run
+    if kube.find("secrets", resource.root_secret) is None:
+        kube.create("secrets", root_secret(resource.name, new_password()))
+        log("secret-created", secret=resource.root_secret)
+    return Cluster(kube.create(CLUSTERS, resource))

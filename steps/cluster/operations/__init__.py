@@ -1,0 +1,1 @@
+"""Changes a running cluster: creation, switches of the primary, restarts, repairs and fences."""

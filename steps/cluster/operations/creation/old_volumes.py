@@ -1,0 +1,250 @@
+"""Deployment of a cluster on the volumes of an earlier cluster with the same name, without losing transactions.
+
+Oracle's operator cannot do this alone, for three reasons (9.1.0-2.2.2, cluster_controller.py). First, it generates a
+new password for each InnoDBCluster and sets it only on empty volumes, so servers with old data reject its login (error
+1045). Second, it rejects the metadata of the earlier cluster. Third, it bootstraps the group on pod 0 and overwrites
+the other servers with a clone of pod 0, even if they have newer data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from steps.clients.kube.api import Object
+from steps.clients.kube.errors import NotFound
+from steps.clients.kube.pods import is_terminating, name_of
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.model.client import CLUSTER_LABEL, Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.innodbcluster import claim_name, pod_name
+from steps.cluster.operations.creation.old_server import USER, OldServer
+from steps.cluster.state.operator.accounts import operator_login
+from steps.cluster.state.topology import server_addresses
+from steps.cluster.state.waiting import ClusterSnapshot
+from steps.core.documents import lookup
+from steps.core.errors import Refused
+from steps.core.log import log
+
+MOST_SERVERS = 9
+"""Maximum number of members in a group (MySQL manual, Group Replication Limitations)."""
+
+MissingTransactions = Mapping[tuple[str, str], str]
+"""Maps each pair of pod names `(a, b)` to the GTID set that `b` has and `a` lacks."""
+
+
+def leftover_claims(kube: Kube, cluster: str, servers: int) -> list[str]:
+    """Return the existing volume claims that a new cluster would reuse, because StatefulSets match claims by name."""
+    if kube.find_cluster(cluster) is not None:
+        return []
+    return [name_of(claim) for claim in _claims(kube, cluster, servers)]
+
+
+def unused_claims(kube: Kube, cluster: str, servers: int) -> list[str]:
+    """Return the surplus volume claims left by an earlier cluster that had more servers than the new cluster."""
+    used = leftover_claims(kube, cluster, servers)
+    return [name for name in leftover_claims(kube, cluster, MOST_SERVERS) if name not in used]
+
+
+def earlier_claims(kube: Kube, cluster: str, existing: Cluster | None) -> list[Object]:
+    """Return a cluster's claims that are older than its InnoDBCluster, or all of them if that does not exist."""
+    claims = _claims(kube, cluster, MOST_SERVERS)
+    if existing is None:
+        return claims
+    created = existing["metadata"]["creationTimestamp"]
+    return [claim for claim in claims if claim["metadata"]["creationTimestamp"] < created]
+
+
+def servers_for(claims: Sequence[Object]) -> int:
+    """Return the number of servers that a cluster needs in order to use all of these claims."""
+    return 1 + max(int(name_of(claim).rpartition("-")[2]) for claim in claims)
+
+
+def clusters_with_claims(kube: Kube) -> set[str]:
+    return {claim["metadata"]["labels"][CLUSTER_LABEL] for claim in kube.all("persistentvolumeclaims", CLUSTER_LABEL)}
+
+
+def describe_old_data(cluster: str, claims: Sequence[str]) -> str:
+    """Return the warning that a new cluster starts with old data, with instructions for getting an empty cluster."""
+    return (
+        f"{cluster} reuses the data of an earlier cluster with this name (PVC {', '.join(claims)}), including its "
+        "schemas, users and settings. To get an empty cluster, delete the InnoDBCluster and these claims, then "
+        "deploy it again"
+    )
+
+
+def claim_of(pod: str) -> str:
+    cluster, _, ordinal = pod.rpartition("-")
+    return claim_name(cluster, int(ordinal))
+
+
+def _claims(kube: Kube, cluster: str, servers: int) -> list[Object]:
+    """Return the volume claims of a cluster's servers, without those that are empty or being deleted."""
+    names = {claim_name(cluster, ordinal) for ordinal in range(servers)}
+    claims = [claim for claim in kube.all("persistentvolumeclaims") if name_of(claim) in names]
+    return [claim for claim in claims if _may_hold_data(claim) and not is_terminating(claim)]
+
+
+def _may_hold_data(claim: Object) -> bool:
+    """Return whether a claim has been bound, or asks for an existing volume or a snapshot."""
+    asks_for_data = any(lookup(claim, "spec", key) for key in ("volumeName", "selector", "dataSource", "dataSourceRef"))
+    return asks_for_data or lookup(claim, "status", "phase") != "Pending"
+
+
+def newest(missing: MissingTransactions, pods: Sequence[str]) -> str:
+    """Return a server that has every transaction that any other server has, or an empty string if there is none."""
+    return next((pod for pod in pods if not any(missing.get((pod, other)) for other in pods)), "")
+
+
+def refusal(
+    missing: MissingTransactions, source: str, overwritten: Sequence[str], namespace: str, why: str = ""
+) -> Refused:
+    """Return the error for a deployment that would lose transactions by overwriting servers with a clone.
+
+    Args:
+        source: The server that the operator would clone.
+        overwritten: The servers whose data the clone would replace.
+        why: Description of a failed attempt to copy the missing transactions.
+    """
+    differences = [f"{pod} has transactions that {source} lacks: {missing[source, pod]}" for pod in overwritten]
+    differences += [
+        f"{source} has transactions that {pod} lacks: {missing[pod, source]}"
+        for pod in overwritten
+        if missing.get((pod, source))
+    ]
+    option = f"-n {namespace}"
+    delete_commands = [
+        f"kubectl delete pvc {claim_of(pod)} {option} --wait=false; kubectl delete pod {pod} {option}"
+        for pod in overwritten
+    ]
+    return Refused(
+        f"The volumes of the earlier cluster contain different data: {'; '.join(differences)}. {why}The operator "
+        f"would clone {source} over {', '.join(overwritten)}, so it was not given access. Save the data that would "
+        f"be lost: kubectl exec {option} {overwritten[0]} -c mysql -- mysqldump --user={USER} --all-databases. Then "
+        f"delete the volume: {'; '.join(delete_commands)}. Then run this step again."
+    )
+
+
+@dataclass
+class OldVolumes:
+    """The servers whose volumes are older than their InnoDBCluster.
+
+    Attributes:
+        pods: Pods of the servers that have old volumes.
+        adopted: Pods on which the operator has been granted access to MySQL.
+        not_copied: Pods that failed to copy their missing transactions. The operator overwrites them with a clone.
+    """
+
+    kube: Kube
+    cluster: str
+    root: Credentials
+    pods: Sequence[str]
+    adopted: list[str] = field(default_factory=list)
+    not_copied: set[str] = field(default_factory=set)
+
+    @classmethod
+    def of(cls, kube: Kube, resource: Cluster, root: Credentials, servers: int) -> OldVolumes:
+        """Find the servers whose claims were created before the InnoDBCluster."""
+        cluster = resource.name
+        old_claims = {name_of(claim) for claim in earlier_claims(kube, cluster, resource)}
+        pods = [pod_name(cluster, ordinal) for ordinal in range(servers)]
+        return cls(kube, cluster, root, [pod for pod in pods if claim_of(pod) in old_claims])
+
+    def adopt(self, snapshot: ClusterSnapshot) -> str:  # noqa: C901
+        """Prepare servers with old volumes to join the new group. Return what is still pending, or an empty string.
+
+        The call is safe to interrupt and repeat. The operator cannot log in to a server until that server is fully
+        prepared, and pod 0, on which the operator bootstraps the group, is prepared last.
+
+        Raises:
+            Refused: Transactions would be lost.
+        """
+        members = {member.pod for member in snapshot.topology.members}
+        if members and not snapshot.cluster.is_initialized:
+            members = set()  # This may be the earlier cluster's group, in which the operator has no account.
+        if all(pod in members for pod in self.pods):
+            return ""
+        try:
+            operator = operator_login(self.kube, self.cluster, self.root)
+        except NotFound:
+            return "waiting for the Secret with the operator's account"
+        addresses = server_addresses(snapshot.servers)
+        first = pod_name(self.cluster, 0)
+        waiting = [pod for pod in self.pods if pod not in members]
+        servers = {pod: OldServer(self.kube, pod, addresses.get(pod, "")) for pod in {first, *waiting, *members}}
+        logins = {pod: servers[pod].accepts_login(operator) for pod in waiting}
+        if unanswered := [pod for pod, accepted in logins.items() if accepted is None]:
+            return f"waiting for a response from {', '.join(unanswered)} (data of an earlier cluster)"
+        if all(logins.values()):
+            return ""
+        states = {pod: server.state() for pod, server in servers.items()}
+        group = [pod for pod, (_, in_group) in states.items() if in_group]
+        is_earlier_group = bool(group) and all(logins.get(pod) is False for pod in group)
+        if is_earlier_group and not snapshot.cluster.is_initialized:
+            return _stop_group([servers[pod] for pod in group], snapshot)
+        refusing = [pod for pod, accepted in logins.items() if not accepted and pod not in group]
+        if empty := [pod for pod in refusing if not states[pod][0]]:
+            # A server without any transactions had an empty volume, and is still being initialized.
+            return f"waiting for the initial configuration of {', '.join(empty)}"
+        missing = compare(servers[first], {pod: gtids for pod, (gtids, _) in states.items()})
+        if group or first not in refusing:
+            # The group is already running, or is about to be bootstrapped on a new volume.
+            # Refuse the deployment if an old volume has transactions that the group lacks.
+            sources = group or [first]
+            if ahead := [pod for pod in refusing if all(missing[source, pod] for source in sources)]:
+                raise refusal(missing, sources[0], ahead, self.kube.namespace)
+        elif progress := self._copy_missing(servers, missing, [first, *(pod for pod in logins if pod != first)]):
+            return progress
+        for pod in sorted(refusing, key=lambda pod: pod == first):
+            # If the server rejects the administrator's password, set it to the one in the new cluster's Secret.
+            if servers[pod].accepts_login(self.root) is False:
+                servers[pod].set_password(self.root)
+            servers[pod].let_operator_in(operator, starts_group=pod == first and not group)
+            self.adopted.append(pod)
+            log("volume-adopted", pod=pod, what="data of an earlier cluster")
+        return "waiting for the operator's next attempt, due within 30 s"
+
+    def _copy_missing(self, servers: Mapping[str, OldServer], missing: MissingTransactions, pods: Sequence[str]) -> str:
+        """Copy missing transactions from the most up-to-date server to the other servers, and describe the progress.
+
+        When a cluster is deleted, its servers stop at different times. Those that stop last keep accepting writes, so
+        their volumes can have transactions that the other volumes lack.
+        """
+        first = pods[0]
+        if not (source := newest(missing, pods)):
+            ahead = [pod for pod in pods if missing.get((first, pod))]
+            raise refusal(missing, first, ahead, self.kube.namespace)
+        copying = [pod for pod in pods if pod not in self.not_copied and missing.get((pod, source))]
+        for pod in copying:
+            log("transaction-copy-started", pod=pod, source=source, gtids=missing[pod, source])
+            if error := servers[pod].copy(servers[source], missing[pod, source]):
+                if pod == first:
+                    raise refusal(
+                        missing,
+                        first,
+                        [source],
+                        self.kube.namespace,
+                        f"{first} cannot copy the missing transactions: {error}. ",
+                    )
+                log("transaction-copy-failed", pod=pod, source=source, error=error)
+                self.not_copied.add(pod)
+        return f"copying transactions from {source} to {', '.join(copying)}" if copying else ""
+
+
+def _stop_group(members: Sequence[OldServer], snapshot: ClusterSnapshot) -> str:
+    """Stop a group that was started without the operator. The primary is last, so that no other member takes writes."""
+    primary = snapshot.topology.primary.pod if snapshot.topology.primary else ""
+    for server in sorted(members, key=lambda server: server.pod == primary):
+        server.run("STOP GROUP_REPLICATION")
+    return "stopping the group of the earlier cluster, which the operator cannot manage"
+
+
+def compare(server: OldServer, gtids: Mapping[str, str]) -> dict[tuple[str, str], str]:
+    """Return, for each pair of pods `(a, b)`, the transactions that `b` has and `a` lacks.
+
+    `server` is used only to compute the differences between the GTID sets.
+    """
+    pairs = [(pod, other) for pod in gtids for other in gtids if pod != other]
+    if not pairs:
+        return {}
+    return dict(zip(pairs, server.subtract([(gtids[other], gtids[pod]) for pod, other in pairs]), strict=True))

@@ -1,0 +1,106 @@
+"""The wait of a rollback for members that are down, and the error with which it stops if they do not return."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime
+
+from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.pods import is_ready, is_terminating, name_of
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.locks.hold import acquire_lock
+from steps.cluster.locks.record import read_annotation, rebuild_advice
+from steps.cluster.locks.waiting_rollback import waiting
+from steps.cluster.model.client import Kube
+from steps.cluster.model.spec.innodbcluster import pod_name
+from steps.cluster.operations.repair.pods import FINALIZERS
+from steps.cluster.operations.restarts.restart_plan import server_instance
+from steps.cluster.state.waiting import ClusterSnapshot, wait_until
+from steps.core.errors import StepError, TimedOut
+from steps.core.polling import now
+
+STALL_SECONDS = 120.0
+"""Time without progress after which a rollback continues without a member."""
+
+
+def wait_for_members(
+    kube: Kube,
+    cluster: str,
+    credentials: Credentials,
+    seconds: float,
+    repair: Callable[[ClusterSnapshot], object] = lambda snapshot: None,
+) -> list[str]:
+    """Wait up to `seconds` until all members are ONLINE and ready, and return the pods of those that are not.
+
+    The wait ends after `STALL_SECONDS` without progress, or at once if an earlier attempt gave up on the same members.
+
+    Args:
+        repair: Called with each snapshot. A true result means that it replaced a pod, which counts as progress.
+    """
+    down: list[str] | None = None
+    progressed = now()
+
+    def unmet(snapshot: ClusterSnapshot) -> str:
+        nonlocal down, progressed
+        topology = snapshot.topology
+        ready = {name_of(pod) for pod in snapshot.servers if is_ready(pod)}
+        up = {member.pod for member in topology.members if member.state == "ONLINE"} & ready & set(topology.views)
+        down = [pod for ordinal in range(topology.expected) if (pod := pod_name(cluster, ordinal)) not in up]
+        if not topology.quorum:
+            release_stopped(kube, snapshot.servers)
+        if repair(snapshot) or _is_progressing(snapshot):
+            progressed = now()
+        lock = read_annotation(snapshot.cluster)
+        if down and (now() - progressed > STALL_SECONDS or (lock and set(down) <= set(lock.waiting_for))):
+            return ""
+        return "" if topology.is_whole and not down else f"{topology.summary()}; waiting for: {', '.join(down)}"
+
+    try:
+        goal = f"{cluster}: all members are ONLINE"
+        wait_until(kube, cluster, credentials, unmet, what=goal, deadline=now() + seconds)
+    except TimedOut:
+        if not down:
+            raise
+    return down or []
+
+
+def release_stopped(kube: Kube, pods: Iterable[Object]) -> None:
+    """Remove the operator's finalizers from deleted pods whose servers have stopped.
+
+    Without a working group, the operator keeps them for ever (`on_pod_deleted`). This is not a forced deletion:
+    Kubernetes still keeps each pod until its kubelet has confirmed the end of its containers.
+    """
+    for pod in pods:
+        finalizers = pod["metadata"].get("finalizers") or []
+        others = [each for each in finalizers if each not in FINALIZERS]
+        if is_terminating(pod) and others != finalizers and not server_instance(pod).container:
+            with suppress(NotFound, Conflict):
+                patch = {"metadata": {"finalizers": others or None}}
+                kube.patch("pods", name_of(pod), patch, resource_version=pod["metadata"]["resourceVersion"])
+
+
+def _is_progressing(snapshot: ClusterSnapshot) -> bool:
+    """Return whether a member is catching up, or a pod is shutting down within its grace period."""
+    deadlines = filter(None, (pod["metadata"].get("deletionTimestamp") for pod in snapshot.servers))
+    return any(member.state == "RECOVERING" for member in snapshot.topology.members) or any(
+        datetime.fromisoformat(deadline) > datetime.now(UTC) for deadline in deadlines
+    )
+
+
+def suspend_rollback(kube: Kube, cluster: str, workflow: str, down: Sequence[str], left: Sequence[str]) -> StepError:
+    """Record in the workflow's lock that its rollback waits for the pods `down`, and return the error to raise.
+
+    Call this only after the cluster's spec has been restored, because a rebuilt member is created from it.
+
+    Args:
+        left: The work that remains apart from those members.
+    """
+    lock = read_annotation(kube.cluster(cluster))
+    if lock is not None and lock.workflow == workflow:
+        updated = waiting(lock, down, others_done=not left)
+        if updated != lock:
+            acquire_lock(kube, cluster, updated)
+    remaining = f" Still to be rolled back when all members are ONLINE: {'; '.join(left)}." if left else ""
+    return StepError(f"The rollback cannot finish yet. {rebuild_advice(cluster, down)}{remaining}")

@@ -1,0 +1,158 @@
+"""The parameters of a switch, and which sessions they allow it to end."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import click
+
+from steps.cluster.model.options import accepted_findings, finding_names
+from steps.cluster.state.activity.model import MemberActivity, Owner, Session, describe_sessions
+from steps.core.declare import option
+
+RUNNING_DDL = "running-ddl"
+LONG_ROLLBACK = "long-rollback"
+SESSION_LOSSES = (RUNNING_DDL, LONG_ROLLBACK)
+"""The names that every runbook with a switch takes in `accept`."""
+OPEN_TRANSACTIONS = "open-transactions"
+"""The name with which set-topology leaves ordinary transactions to MySQL."""
+
+DEFAULT_TRANSACTION_SECONDS = 20
+LONG_ROLLBACK_ROWS = 100_000
+OLD_SECONDS = 1.0
+"""Age from which a transaction is not expected to end by itself at any moment."""
+LONG_PAUSE_SECONDS = 5.0
+"""A result begins with a warning if writes stopped for longer than this."""
+
+_LOCK_KEY = "switch"
+
+_SECONDS_HELP = (
+    "Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients "
+    "keep working meanwhile."
+)
+LOSSES_HELP = (
+    f"{RUNNING_DDL}: abort DDL that outlasts transaction-seconds. {LONG_ROLLBACK}: also end a transaction that has "
+    f"changed {LONG_ROLLBACK_ROWS:,} rows or more."
+)
+transaction_seconds = option(
+    "--transaction-seconds", type=click.IntRange(1, 3600), default=DEFAULT_TRANSACTION_SECONDS, help=_SECONDS_HELP
+)
+optional_transaction_seconds = option(
+    "--transaction-seconds",
+    type=click.IntRange(1, 3600),
+    default=None,
+    help=f"{_SECONDS_HELP} If empty, no session is ended: the run waits, and is then refused.",
+)
+accept = option(
+    "--accept",
+    type=finding_names(RUNNING_DDL),
+    default=None,
+    help=f"Losses to accept if the primary is switched, separated by commas. {LOSSES_HELP}",
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class SwitchRules:
+    """How a run treats the sessions that are in the way of a switch.
+
+    Attributes:
+        transaction_seconds: Time that a session gets before it is ended, or None if no session may be ended.
+        wait_seconds: Time to wait for a candidate, or for a session that may not be ended.
+        workflow: The run in whose history the switch is recorded.
+        stop_reason: Polled while waiting. A non-empty result ends the wait.
+        on_start: Called when the wait has ended, just before MySQL's function.
+    """
+
+    transaction_seconds: int | None = DEFAULT_TRANSACTION_SECONDS
+    accepted: tuple[str, ...] = ()
+    wait_seconds: float = 60.0
+    workflow: str = ""
+    stop_reason: Callable[[], str] = lambda: ""
+    on_start: Callable[[], None] = lambda: None
+
+    @classmethod
+    def parse(cls, seconds: int | None, accept: str | None, other_names: Collection[str] = ()) -> SwitchRules:
+        """Return the rules for a run's parameters. Raise BadParameters if `accept` has an unknown name."""
+        accepted = accepted_findings(accept, [*other_names, *SESSION_LOSSES])
+        return cls(transaction_seconds=seconds, accepted=tuple(accepted))
+
+    @classmethod
+    def of_lock(cls, state: Mapping[str, Any]) -> SwitchRules:
+        """Return the rules from the state of a cluster lock, where a run keeps them for its restarts and rollback."""
+        stored = state.get(_LOCK_KEY, {})
+        seconds = stored.get("seconds", DEFAULT_TRANSACTION_SECONDS)
+        return cls(transaction_seconds=seconds, accepted=tuple(stored.get("accepted", ())))
+
+    def lock_state(self) -> dict[str, Any]:
+        return {_LOCK_KEY: {"seconds": self.transaction_seconds, "accepted": self.accepted}}
+
+    @property
+    def grace_seconds(self) -> float:
+        """Time after which a session is ended, or causes a refusal."""
+        return self.wait_seconds if self.transaction_seconds is None else self.transaction_seconds
+
+    @property
+    def search_seconds(self) -> float:
+        """Time to look for a quiet moment. It also covers transactions that begin while the first ones are awaited."""
+        return self.grace_seconds + min(self.grace_seconds, DEFAULT_TRANSACTION_SECONDS) + 2 * OLD_SECONDS
+
+    @property
+    def total_seconds(self) -> float:
+        """Time for the wait and for MySQL's timeout, unless a long rollback was accepted."""
+        return self.search_seconds + self.wait_seconds + self.grace_seconds
+
+    def blockers(self, sessions: Iterable[Session]) -> list[Session]:
+        """Return the sessions for which the run waits before it switches."""
+        return [each for each in sessions if not (is_short(each) or self.leaves_to_mysql(each))]
+
+    def leaves_to_mysql(self, session: Session) -> bool:
+        """Return whether the user has chosen to switch without waiting for a session."""
+        ignores_transactions = self.transaction_seconds is None and OPEN_TRANSACTIONS in self.accepted
+        return ignores_transactions and not session.delays_read_only
+
+    def missing_acceptance(self, session: Session) -> str:
+        """Return the name that `accept` needs before a session may be ended, or an empty string."""
+        needed = ""
+        if session.runs_ddl:
+            needed = RUNNING_DDL
+        elif session.rows_modified >= LONG_ROLLBACK_ROWS:
+            needed = LONG_ROLLBACK
+        return "" if needed in self.accepted else needed
+
+    def why_spared(self, session: Session) -> str:
+        """Return why a session may not be ended and what the user can do, or an empty string if it may be ended."""
+        if session.owner is not Owner.APPLICATION:
+            return f"a session of {session.owner.value} is never ended, so wait for it"
+        needed = []
+        if self.transaction_seconds is None:
+            needed.append("transaction-seconds")
+        if name := self.missing_acceptance(session):
+            needed.append(f"accept={name}")
+        return f"wait for that work, or set {' and '.join(needed)} to roll it back" if needed else ""
+
+    def refusals(self, sessions: Iterable[Session]) -> list[str]:
+        """Describe sessions that prevent the switch, with one entry for each next step."""
+        by_step: dict[str, list[Session]] = {}
+        for session in sessions:
+            by_step.setdefault(self.why_spared(session) or "try again later", []).append(session)
+        return [f"the switch is blocked by {describe_sessions(each)}: {step}" for step, each in by_step.items()]
+
+
+def open_work(activities: Iterable[MemberActivity]) -> list[Session]:
+    """Return the sessions that would delay a switch or lose their work in it."""
+    return [session for activity in activities for session in activity.sessions.values() if _is_affected(session)]
+
+
+def _is_affected(session: Session) -> bool:
+    if session.owner is Owner.SERVER:
+        return False  # The event scheduler briefly takes the locks of DDL each time that it starts an event.
+    if session.owner is Owner.REPLICATION:
+        return session.runs_ddl
+    return session.in_transaction or session.delays_read_only
+
+
+def is_short(session: Session) -> bool:
+    """Return whether a session only has a transaction that is likely to end at any moment."""
+    return session.seconds < OLD_SECONDS and not (session.table_locks or session.runs_ddl or session.is_ending)

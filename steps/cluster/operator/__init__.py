@@ -1,1 +1,0 @@
-"""The accounts, images, log and unfinished work of Oracle's operator."""

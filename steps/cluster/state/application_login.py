@@ -1,0 +1,78 @@
+"""Compares the Secrets of `create-database` with the password hashes in MySQL. No login is tried."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.password_hash import is_supported, matches
+from steps.cluster.model.application_account import (
+    PRIVILEGES,
+    UNFINISHED,
+    Account,
+    default_secret,
+    default_user,
+    digest,
+    digest_secret,
+    is_secret_of,
+    read_accounts,
+)
+from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.names import SYSTEM_SCHEMAS
+from steps.core.parameters import OBJECT_NAME
+
+_MARKED_USERS = (
+    "SELECT CAST(user AS CHAR) FROM mysql.user WHERE host = '%' AND user_attributes -> '$.metadata.tiphys' IS NOT NULL"
+)
+_MOST_SCHEMAS = 20
+"""Steps may not list Secrets. To find one without an account, they try the default names for this many schemas."""
+
+
+@dataclass(frozen=True)
+class ApplicationLogin:
+    """An account of `create-database` and its Secret.
+
+    Attributes:
+        secret: Name of the Secret, or empty if the account has none on this cluster.
+        account: The row of `mysql.user`. Its host is empty if the account does not exist.
+    """
+
+    user: str
+    secret: str
+    account: Account
+    password: str = field(default="", repr=False)
+
+    @property
+    def other_passwords(self) -> set[str]:
+        """Digests of the account's hashes that are not of the Secret's password."""
+        return {digest(each) for each in self._hashes if not matches(each, self.password)}
+
+    @property
+    def is_rejected(self) -> bool:
+        """Whether MySQL has neither as its primary nor as its secondary password the one in the Secret."""
+        return is_supported(self.account.hash) and not any(matches(each, self.password) for each in self._hashes)
+
+    @property
+    def _hashes(self) -> list[str]:
+        return [each for each in (self.account.hash, self.account.old_hash) if each]
+
+
+def read_logins(kube: Kube, cluster: str, connection: Connection) -> list[ApplicationLogin]:
+    """Return the cluster's logins, except those that a run of `create-database` has not finished."""
+    marked = {user for (user,) in query(connection, _MARKED_USERS)}
+    schemas = [name for (name,) in query(connection, "SHOW DATABASES") if name not in SYSTEM_SCHEMAS]
+    guessed = {default_user(schema, access) for schema in schemas[:_MOST_SCHEMAS] for access in PRIVILEGES}
+    logins = []
+    for user in sorted(marked | guessed):
+        account = next((each for each in read_accounts(connection, user) if each.host == "%"), Account())
+        # In a restored copy, the account names the Secret of the source cluster.
+        unique = digest_secret(cluster, user) if user in marked else ""
+        names = dict.fromkeys([account.secret, default_secret(cluster, user), unique])
+        candidates = (kube.find("secrets", name) for name in names if name and not OBJECT_NAME.problem(name))
+        secret = next((each for each in candidates if each and is_secret_of(each, cluster, user)), None)
+        if secret and UNFINISHED not in secret["metadata"]["annotations"]:
+            name = secret["metadata"]["name"]
+            logins.append(ApplicationLogin(user, name, account, kube.secret(name).get("password", "")))
+        elif user in marked and not secret:
+            logins.append(ApplicationLogin(user, "", account))
+    return logins

@@ -1,0 +1,1 @@
+"""Collects the values that the checks in `steps.cluster.health` judge."""

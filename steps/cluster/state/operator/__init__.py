@@ -1,0 +1,1 @@
+"""The accounts, read replicas and unfinished work of Oracle's operator."""

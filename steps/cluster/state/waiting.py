@@ -1,0 +1,224 @@
+"""Cluster snapshots and functions that wait for a cluster condition. Each change in the unmet condition is logged."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+
+from steps.clients.kube.api import Object
+from steps.clients.kube.pods import backoff_reason, is_ready, name_of, why_not_ready
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
+from steps.cluster.state.cluster_set import ClusterSet, cluster_set_of
+from steps.cluster.state.operator.pending_work import PendingWork, read_pending_work
+from steps.cluster.state.topology import DifferentRows, Topology, majority_topology, read_views, server_addresses
+from steps.core.errors import BadParameters, Temporary, TimedOut
+from steps.core.log import log
+from steps.core.polling import poll, poll_until
+
+OPERATOR_SECONDS = 120.0
+"""Time to wait for the operator to finish setting up servers. After an error, the operator retries 60 s later."""
+
+METADATA_SECONDS = 10.0
+"""Seconds to keep retrying a read of the cluster metadata. Such reads fail while the primary is being switched."""
+
+FAILOVER_SECONDS = 45.0
+"""Time to wait for a group to detect a failed primary and elect a new one.
+
+MySQL 9.7.4 took 16 to 22 s with the default group_replication_member_expel_timeout of 5.
+"""
+
+CRASH_LOOP_RESTARTS = 3
+"""Restarts after which a new server is considered unable to start. A clone restarts it once."""
+
+
+class ClusterRejected(BadParameters):
+    """The operator rejected an InnoDBCluster and will not create its servers."""
+
+
+def is_rejected(cluster: Cluster) -> bool:
+    """Return whether the operator rejected an InnoDBCluster, which it indicates with the status INVALID."""
+    status = (cluster.get("status") or {}).get("cluster") or {}
+    return status.get("status") == "INVALID"
+
+
+def is_being_created(cluster: Cluster) -> bool:
+    """Return whether the operator has accepted an InnoDBCluster but has yet to create its group."""
+    status = cluster.get("status") or {}
+    return not status.get("createTime") and (status.get("cluster") or {}).get("status") in ("PENDING", "INITIALIZING")
+
+
+def crash_loop(pods: list[Object]) -> str:
+    """Describe the first server pod of a new cluster in which mysqld keeps failing, or return an empty string.
+
+    The sidecar is ignored, because it exits whenever its clone is interrupted.
+    """
+    for pod in pods:
+        status = pod.get("status") or {}
+        for container in [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]:
+            if container["name"] in ("initmysql", "mysql") and container.get("restartCount", 0) >= CRASH_LOOP_RESTARTS:
+                alone = {**pod, "status": {"containerStatuses": [container]}}
+                if "CrashLoopBackOff" in (reason := backoff_reason(alone)):
+                    return f"pod {name_of(pod)} is in a crash loop: {reason}"
+    return ""
+
+
+@dataclass(frozen=True)
+class ClusterSnapshot:
+    """The state of a cluster at one point in time.
+
+    Attributes:
+        pending: The operator's pending operations on the servers.
+        cluster_set: The cluster's role in a ClusterSet. Only `read_settled_cluster` reads it.
+    """
+
+    cluster: Cluster
+    servers: list[Object]
+    routers: list[Object]
+    topology: Topology
+    pending: PendingWork = field(default_factory=PendingWork)
+    cluster_set: ClusterSet = field(default_factory=ClusterSet)
+
+    @property
+    def ready_routers(self) -> int:
+        return sum(is_ready(pod) for pod in self.routers)
+
+    def missing(self, servers: int, routers: int) -> str:
+        """Describe any mismatch with the expected numbers of ONLINE members and ready Routers, or return ""."""
+        unmet = []
+        if not self.topology.members:
+            unmet.append(f"the group has not formed yet ({len(self.topology.views)} of {servers} servers have started)")
+        elif not (self.topology.primary and self.topology.online == len(self.topology.members) == servers):
+            unmet.append(f"members: {self.topology.summary()}")
+        if len(self.servers) != servers:
+            unmet.append(f"server pods: {len(self.servers)} of {servers}")
+        if len(self.routers) != routers or self.ready_routers != routers:
+            unmet.append(f"routers ready: {self.ready_routers} of {routers} ({len(self.routers)} pods)")
+        return "; ".join(unmet)
+
+    def blocking_pods(self) -> list[str]:
+        """Describe each pod that is not ready and each server that did not report its view of the group."""
+        pods = [*self.servers, *self.routers]
+        reasons = [
+            f"pod {name_of(pod)} {reason}" for pod in pods if (reason := backoff_reason(pod) or why_not_ready(pod))
+        ]
+        not_ready = {name_of(pod) for pod in pods if not is_ready(pod)}
+        return reasons + [
+            f"server {pod} did not report its view of the group: {reason}"
+            for pod, reason in self.topology.unreachable.items()
+            if pod not in not_ready
+        ]
+
+
+def read_cluster(kube: Kube, cluster: str, credentials: Credentials) -> ClusterSnapshot:
+    """Read the InnoDBCluster, its pods and every member's view of the group."""
+    resource = kube.cluster(cluster)
+    servers, routers = kube.servers(cluster), kube.routers(cluster)
+    views, unreachable = read_views(server_addresses(servers), credentials)
+    topology = DifferentRows.of(resource).mark(majority_topology(cluster, resource.server_count, views, unreachable))
+    return ClusterSnapshot(
+        cluster=resource,
+        servers=servers,
+        routers=routers,
+        topology=topology,
+        pending=read_pending_work(topology, servers, credentials),
+    )
+
+
+def missing_primary(topology: Topology) -> str:
+    """Describe the failover in progress. Return "" if there is no failover, or if the group cannot elect a primary."""
+    if topology.primary is not None:
+        error = topology.unreachable.get(topology.primary.pod)
+        return f"primary {topology.primary.pod} does not respond: {error}" if error else ""
+    is_multi_primary = sum(member.role == "PRIMARY" for member in topology.members) > 1
+    if is_multi_primary or not any(view.has_quorum for view in topology.views.values()):
+        return ""
+    return f"the group has no primary; {topology.summary()}"
+
+
+def read_settled_cluster(
+    kube: Kube, cluster: str, credentials: Credentials, *, seconds: float = OPERATOR_SECONDS
+) -> ClusterSnapshot:
+    """Wait until no failover is in progress and the operator has set up all servers, then return a snapshot.
+
+    Call this before switching the primary or stopping a server.
+
+    Args:
+        seconds: Maximum wait. A timeout is not an error, so check the snapshot's `pending` and `topology`.
+    """
+    logged: list[str] = []
+    attempts = poll(seconds, interval=0.5)
+    for _ in attempts:
+        snapshot = read_cluster(kube, cluster, credentials)
+        goal, limit, reasons = "the operator has finished setting up the servers", seconds, snapshot.pending.reasons()
+        if missing := missing_primary(snapshot.topology):
+            goal, limit, reasons = "the failover has finished", min(seconds, FAILOVER_SECONDS), [missing]
+        elif snapshot.pending.error:
+            limit = min(seconds, METADATA_SECONDS)
+        if not reasons or snapshot.pending.primary_unregistered or attempts.elapsed >= limit:
+            break
+        if reasons != logged:
+            log("condition-unmet", goal=f"{cluster}: {goal}", missing="; ".join(reasons))
+            logged = reasons
+    return replace(snapshot, cluster_set=cluster_set_of(snapshot.topology, credentials))
+
+
+def wait_until(
+    kube: Kube,
+    cluster: str,
+    credentials: Credentials,
+    unmet: Callable[[ClusterSnapshot], str],
+    *,
+    what: str,
+    deadline: float,
+    interval: float = 0.5,
+    advice: str = "Check the pod events and the operator's log, then run the step again. It resumes where it stopped.",
+) -> ClusterSnapshot:
+    """Poll the cluster until a condition is met, and return the last snapshot.
+
+    Args:
+        unmet: Returns a description of what is still missing, or an empty string if the condition is met. Each new
+            description is logged.
+        what: Description of the goal, for the log and the error message.
+        deadline: Time on the clock of `steps.core.polling.now`.
+        interval: Seconds between polls.
+        advice: What to do after a timeout. It ends the error message.
+
+    Raises:
+        ClusterRejected: The operator rejected the InnoDBCluster.
+        TimedOut: The deadline passed. The message names the unmet condition and the pods that block it. Also
+            raised at once if a server is in a crash loop before the cluster's group was ever created.
+    """
+    logged = ""
+    reported: set[str] = set()
+    snapshot: ClusterSnapshot | None = None
+    attempts = poll_until(deadline, interval)
+    for _ in attempts:
+        try:
+            snapshot = read_cluster(kube, cluster, credentials)
+            missing = unmet(snapshot)
+        except Temporary as error:  # Keep polling, for example while the API server restarts.
+            missing = str(error)
+        if not missing:
+            return snapshot  # type: ignore[return-value]
+        if snapshot and is_rejected(snapshot.cluster) and not snapshot.servers:
+            raise ClusterRejected(
+                f"The operator rejected InnoDBCluster {cluster}. To see the reason, run: kubectl describe "
+                f"innodbcluster {cluster} -n {kube.namespace}"
+            )
+        if missing != logged:
+            log("condition-unmet", goal=what, missing=missing, seconds=round(attempts.elapsed, 1))
+            logged = missing
+        for pod in [*snapshot.servers, *snapshot.routers] if snapshot else []:
+            if name_of(pod) not in reported and (why := backoff_reason(pod)):
+                log("pod-stuck", pod=name_of(pod), why=why)
+                reported.add(name_of(pod))
+        if snapshot and is_being_created(snapshot.cluster) and (reason := crash_loop(snapshot.servers)):
+            raise TimedOut(f"{cluster} cannot start: {reason}. Goal: {what}. {advice}")
+    blocking = snapshot.blocking_pods() if snapshot else []
+    raise TimedOut(
+        f"Timed out after {attempts.elapsed:.0f} s. Goal: {what}. Current state: {missing}. "
+        + (f"Blocked by: {'; '.join(blocking)}. " if blocking else "")
+        + advice
+    )
