@@ -107,9 +107,6 @@ def read_group_events(
     if not writers:
         raise Temporary(f"Cluster {topology.cluster} currently has no primary: {topology.summary()}")
     primary = topology.primary or writers[0]
-    own_view = topology.views.get(primary.pod)
-    if own_view and not own_view.group:  # A server can restart before the others notice its crash.
-        raise Temporary(f"{primary.pod} has left the group of {topology.cluster}, which has no new primary yet.")
     with session(primary.address, SERVER_PORT, credentials, what=primary.pod, read_timeout=timeout) as connection:
         events = read_events(connection)
         has_source = bool(events and query(connection, _HAS_SOURCE))

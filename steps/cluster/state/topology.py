@@ -178,7 +178,7 @@ def majority_topology(
 
     A view is considered only if its server is in a group and can reach more than half of that group. A membership list
     has a majority if more than half of the members on it report that same list. The primary is the member that more
-    than half of the group reports as the ONLINE primary.
+    than half of the group reports as the ONLINE primary, unless it has restarted since.
     """
     agreeing: dict[frozenset[str], list[View]] = {}
     for view in views.values():
@@ -196,8 +196,10 @@ def majority_topology(
     primary_id = _elected(holders, len(ids))
     # Prefer the primary's own view, which has the most recent member states.
     freshest = next((view for view in holders if view.own_id == primary_id), holders[0])
-    members = tuple(sorted(freshest.group, key=lambda member: (member.pod, member.host, member.port)))
-    primary = next((member for member in members if member.id == primary_id), None)
+    outside = {view.own_id for view in views.values() if not view.group}
+    current = [_unless_restarted(member, outside) for member in freshest.group]
+    members = tuple(sorted(current, key=lambda member: (member.pod, member.host, member.port)))
+    primary = next((member for member in members if member.id == primary_id and member.id not in outside), None)
     return Topology(
         cluster=cluster,
         expected=expected,
@@ -207,6 +209,12 @@ def majority_topology(
         views=views,
         unreachable=unreachable,
     )
+
+
+def _unless_restarted(member: Member, outside: set[str]) -> Member:
+    """Believe a primary that says that it is in no group. It can restart before the others notice its crash."""
+    has_restarted = (member.role, member.state) == ("PRIMARY", "ONLINE") and member.id in outside
+    return replace(member, state="OFFLINE", role="") if has_restarted else member
 
 
 def _elected(holders: list[View], size: int) -> str:

@@ -111,3 +111,10 @@ def test_host_name_does_not_override_the_server_id_of_a_pod() -> None:
     }
     placed = locate_members(views, {"demo-0": "10.0.0.1"})["demo-0"]
     assert placed.members[0].pod == ""
+
+
+def test_primary_that_has_restarted_is_rejected_before_the_others_notice():
+    majority = topology(View(A, (member(A, "OFFLINE", ""),)), whole(B), whole(C))
+    assert majority.quorum and majority.primary is None
+    assert [each.id for each in majority.secondaries] == [B, C]
+    assert majority.summary() == "2/3 ONLINE, 1 OFFLINE, no primary"
