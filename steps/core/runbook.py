@@ -61,6 +61,10 @@ class Disruption(Enum):
     ISOLATE = "isolates a server"
     FAULT = "injects or reverts a fault"
 
+    @property
+    def stops_servers(self) -> bool:
+        return self in (Disruption.RESTART, Disruption.KILL, Disruption.ISOLATE)
+
 
 @dataclass(frozen=True, kw_only=True)
 class Declaration:
@@ -154,6 +158,18 @@ def is_endless(template: str) -> bool:
 def lock_owner(name: str) -> Declaration | None:
     """Return the built-in runbook that stores `name` in the cluster lock, as its own name or that of a fault."""
     return next((each for each in declarations().values() if name == each.name or name in each.faults), None)
+
+
+@cache
+def effects() -> Mapping[str, Disruption]:
+    """Return the effects of the built-in steps and faults, by name."""
+    runbooks = declarations().values()
+    return {name: effect for each in runbooks for name, effect in {**each.disruptions, **each.faults}.items()}
+
+
+def effect_of(operation: str) -> Disruption:
+    """Return what the run that stores `operation` in a cluster lock is known to do to the servers."""
+    return effects().get(operation, Disruption.NONE)
 
 
 def priority_of(template: str) -> dict[str, int]:

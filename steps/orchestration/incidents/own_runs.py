@@ -10,7 +10,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import arguments_of, is_offloaded, is_over, phase_of
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.resource import Cluster
-from steps.core.runbook import Disruption, declarations
+from steps.core.runbook import Disruption, declarations, effect_of
 from steps.orchestration.incidents.start import parse_event_time
 from steps.orchestration.manifest import is_dry_run, step_nodes
 
@@ -33,10 +33,10 @@ MARGIN = timedelta(seconds=2)
 def lock_holder(cluster: Cluster, runs: Sequence[Object], at: datetime) -> str:
     """Return the name of the run that acquired the cluster lock before `at` and still holds it, or an empty string.
 
-    A run that only moves the primary is ignored, because it does not stop any server.
+    A run that is not known to stop servers is ignored, so that it cannot hide a failure.
     """
     lock = cluster_lock.read_annotation(cluster)
-    if lock is None or _STEPS.get(lock.operation) is Disruption.SWITCH:
+    if lock is None or not effect_of(lock.operation).stops_servers:
         return ""
     since = parse_event_time(lock.since)
     phases = {name_of(run): phase_of(run) for run in runs}

@@ -26,7 +26,7 @@ from steps.cluster.state.work_tables import remove_leftovers
 from steps.core.declare import step, target_options
 from steps.core.errors import StepError
 from steps.core.log import log
-from steps.core.runbook import Declaration, Disruption, lock_owner
+from steps.core.runbook import Declaration, Disruption, effect_of, lock_owner
 from steps.drills import options
 from steps.drills.faults.drain.permissions import CordonNotRemoved
 from steps.drills.faults.rollback import revert_fault
@@ -115,9 +115,8 @@ def _may_have_switched(runbook: Declaration | None, lock: ClusterLock) -> bool:
     """Return whether a run can have started a switch. A freeze or a repair must be reverted without waiting for one."""
     if runbook is None:
         return True
-    if lock.operation in runbook.faults:
-        return runbook.faults[lock.operation] in (Disruption.SWITCH, Disruption.RESTART)
-    return "data" not in runbook.changes
+    is_repair = "data" in runbook.changes
+    return effect_of(lock.operation) in (Disruption.SWITCH, Disruption.RESTART) and not is_repair
 
 
 def clear_ledger(kube: Kube, cluster: Cluster, runs: Collection[str], *, seconds: float = 0.0) -> list[str]:

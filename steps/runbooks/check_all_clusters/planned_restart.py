@@ -6,10 +6,8 @@ from dataclasses import replace
 
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
 from steps.cluster.state.facts.values import Note
-from steps.core.runbook import Disruption, lock_owner
+from steps.core.runbook import effect_of, lock_owner
 from steps.orchestration.inspection.examine import CheckedCluster
-
-_STOPS_SERVERS = {Disruption.RESTART, Disruption.KILL, Disruption.ISOLATE}
 
 
 def allow_for_planned_restart(checked: CheckedCluster) -> CheckedCluster:
@@ -30,10 +28,9 @@ def _explains_missing_member(lock: Note) -> bool:
     runbook = lock_owner(lock.what)
     if lock.over or runbook is None:
         return False
-    effect = runbook.faults.get(lock.what) or runbook.disruptions.get(lock.what)
     # A rebuild replaces a member that has usually failed, and that incident lasts until the member is ONLINE.
     is_rebuild = "data" in runbook.changes
-    return effect in _STOPS_SERVERS and not is_rebuild
+    return effect_of(lock.what).stops_servers and not is_rebuild
 
 
 def _as_planned(finding: Finding, run: str) -> Finding:

@@ -9,7 +9,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import OVER, phase_of
 from steps.cluster.locks.record import read_annotation
 from steps.core.documents import lookup
-from steps.core.runbook import Disruption, declarations
+from steps.core.runbook import Disruption, effects
 from steps.core.timestamps import parse_time
 from steps.orchestration.manifest import is_dry_run, step_nodes
 from steps.runbooks.incident_report.evidence import Evidence
@@ -23,12 +23,7 @@ _SIGNS = {
     Disruption.KILL: {Kind.CRASHED, Kind.KILLED, Kind.QUORUM_LOST},
     Disruption.ISOLATE: {Kind.EXPELLED, Kind.QUORUM_LOST, Kind.PROBE_KILLED},
 }
-EFFECTS = {
-    name: _SIGNS[effect]
-    for each in declarations().values()
-    for name, effect in {**each.disruptions, **each.faults}.items()
-    if effect in _SIGNS
-}
+EFFECTS = {name: _SIGNS[effect] for name, effect in effects().items() if effect in _SIGNS}
 """The kinds of disruption that each drill fault and runbook step can cause.
 
 Any other kind, such as an OOM kill during a rolling restart, is not attributed to the run.

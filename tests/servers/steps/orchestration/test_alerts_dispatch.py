@@ -207,6 +207,8 @@ def test_removal_of_a_server_or_cluster_is_not_a_failure(kube):
         ("crash", 30, "Running", True),
         ("crash", -30, "Failed", True),
         ("switch-primary", -30, "Running", True),
+        ("undo-transaction", -30, "Running", True),
+        ("router-kill", -30, "Running", True),
     ],
 )
 def test_lock_hides_a_failure_only_if_a_live_run_took_it_earlier(kube, runbook, since, phase, is_reported):
