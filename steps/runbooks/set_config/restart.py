@@ -12,6 +12,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks.hold import expiry_time
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER, crash_count
+from steps.cluster.operations.restarts.down_members import delete_broken
 from steps.cluster.operations.restarts.restart import MemberNotRejoined, RestartEvent, restart
 from steps.cluster.operations.restarts.restart_plan import (
     SPARED,
@@ -160,17 +161,17 @@ def bring_back(
 
 def replace_crashing(kube: Kube, snapshot: ClusterSnapshot, identities: Mapping[str, str], deleted: set[str]) -> str:
     """Delete one restarted pod whose server crashes and that is not yet in `deleted`. Return its name, or ""."""
+    why = "its server does not start with the pod's copy of the settings"
     for pod in snapshot.servers:
-        if name_of(pod) not in deleted and _is_crashing(pod, identities):
-            log("pod-deleted", pod=name_of(pod), why="its server does not start with the pod's copy of the settings")
-            kube.delete("pods", name_of(pod), uid=server_instance(pod).uid)
+        is_candidate = name_of(pod) not in deleted and _is_crashing(pod, identities)
+        if is_candidate and delete_broken(kube, snapshot, [pod], why):
             deleted.add(name_of(pod))
             return name_of(pod)
     return ""
 
 
 def _is_crashing(pod: Object, identities: Mapping[str, str]) -> bool:
-    return crash_count(pod) > 0 and not is_ready(pod) and server_instance(pod).uid != identities.get(name_of(pod), "")
+    return crash_count(pod) > 0 and server_instance(pod).uid != identities.get(name_of(pod), "")
 
 
 def lock_lifetime(restarts: int) -> int:

@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-
-from steps.clients.kube.errors import Conflict, NotFound
-from steps.clients.kube.pods import is_ready, is_terminating, name_of
+from steps.clients.kube.pods import name_of
 from steps.cluster.locks.record import ClusterLock, read_annotation, rebuild_advice
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config import stored
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.operator.images import pause_updates, resume_updates
 from steps.cluster.model.operator.resources import write_resources
-from steps.cluster.operations.restarts.down_members import suspend_rollback, wait_for_members
+from steps.cluster.operations.restarts.down_members import delete_broken, suspend_rollback, wait_for_members
 from steps.cluster.operations.restarts.restart import RestartEvent, restart
-from steps.cluster.operations.restarts.restart_plan import START_SECONDS, RestartOptions, server_instance
+from steps.cluster.operations.restarts.restart_plan import START_SECONDS, RestartOptions
 from steps.cluster.operations.restarts.revisions import outdated_identities, outdated_pods, update_revision
 from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from steps.core.log import log
@@ -56,9 +53,12 @@ def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> str:
         write_resources(kube, cluster, spec=change.old_spec, template=change.old_template)
     _restore_config(kube, cluster, change)
     revision = update_revision(kube, cluster)
-    down = wait_for_members(
-        kube, cluster, credentials, START_SECONDS, lambda snapshot: _delete_failed(kube, snapshot, revision)
-    )
+
+    def delete_failed(snapshot: ClusterSnapshot) -> list[str]:
+        changed = outdated_pods(snapshot.servers, revision)
+        return delete_broken(kube, snapshot, changed, "it does not run with the new resources")
+
+    down = wait_for_members(kube, cluster, credentials, START_SECONDS, delete_failed)
     if down:
         left = [f"pod {name_of(pod)} must be replaced" for pod in outdated_pods(kube.servers(cluster), revision)]
         left += [] if change.pool is None else ["the size of the buffer pool must be restored"]
@@ -78,15 +78,3 @@ def _restore_config(kube: Kube, cluster: str, change: Change) -> None:
     if change.pool is not None:
         current = stored.read(kube, cluster)
         stored.write(kube, cluster, config_with_old_pool(current, change.old_files), [current])
-
-
-def _delete_failed(kube: Kube, snapshot: ClusterSnapshot, revision: str) -> bool:
-    """Delete a pod that has the new resources and whose member is already down. Return whether there was one."""
-    online = {member.pod for member in snapshot.topology.members if member.state == "ONLINE"}
-    for pod in outdated_pods(snapshot.servers, revision):
-        if not (name_of(pod) in online or is_ready(pod) or is_terminating(pod)):
-            with suppress(NotFound, Conflict):
-                kube.delete("pods", name_of(pod), uid=server_instance(pod).uid)
-                log("pod-deleted", pod=name_of(pod), why="it does not run with the new resources")
-            return True
-    return False

@@ -11,7 +11,6 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks.cluster_lock import ClusterLock, read_annotation
@@ -22,7 +21,7 @@ from steps.cluster.model.operator.images import ROUTER_CONTAINER, has_run, resum
 from steps.cluster.model.operator.names import router_deployment
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.model.version_path import Back
-from steps.cluster.operations.restarts.down_members import suspend_rollback, wait_for_members
+from steps.cluster.operations.restarts.down_members import delete_broken, suspend_rollback, wait_for_members
 from steps.cluster.operations.restarts.restart import restart
 from steps.cluster.operations.restarts.restart_plan import SPARED, Method, RestartOptions, server_instance
 from steps.cluster.operations.restarts.revisions import REVISION_LABEL
@@ -179,28 +178,9 @@ def _require_rollback_possible(servers: list[Object], before: Mapping[str, Any])
 
 
 def _delete_broken(kube: Kube, snapshot: ClusterSnapshot, old: str) -> list[str]:
-    """Delete the server pods that are not ready and whose image is not version `old`.
-
-    The StatefulSet does not replace these pods by itself. A pod is kept if its member is still ONLINE and the group
-    would lose its quorum without it.
-    """
-    changes = []
-    voting = {member.pod for member in snapshot.topology.members if member.state == "ONLINE"}
-    for pod in sorted(snapshot.servers, key=lambda server: name_of(server) in voting):
-        name, version = name_of(pod), tag(pod["spec"], SERVER_CONTAINER)
-        if version == old or is_ready(pod):
-            continue
-        if name in voting and 1 < snapshot.topology.expected >= 2 * (len(voting) - 1):
-            log("deletion-skipped", pod=name, why=f"it is not ready, but the group needs its vote: {sorted(voting)}")
-            continue
-        try:
-            kube.delete("pods", name, uid=str(pod["metadata"]["uid"]))
-        except (NotFound, Conflict):
-            continue
-        voting.discard(name)
-        log("pod-deleted", pod=name, why=f"it did not start with {version}")
-        changes.append(f"deleted pod {name}, which did not start")
-    return changes
+    upgraded = [pod for pod in snapshot.servers if tag(pod["spec"], SERVER_CONTAINER) != old]
+    deleted = delete_broken(kube, snapshot, upgraded, "it did not start with the new version")
+    return [f"deleted pod {name}, which did not start" for name in deleted]
 
 
 def _finish_without(kube: Kube, cluster: str, lock: ClusterLock, old: str, down: list[str]) -> str:

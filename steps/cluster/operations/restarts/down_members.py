@@ -19,6 +19,7 @@ from steps.cluster.operations.repair.pods import FINALIZERS
 from steps.cluster.operations.restarts.restart_plan import server_instance
 from steps.cluster.state.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import StepError, TimedOut
+from steps.core.log import log
 from steps.core.polling import now
 
 STALL_SECONDS = 120.0
@@ -64,6 +65,31 @@ def wait_for_members(
         if not down:
             raise
     return down or []
+
+
+def delete_broken(kube: Kube, snapshot: ClusterSnapshot, changed: Iterable[Object], why: str) -> list[str]:
+    """Delete the pods in `changed` that are not ready, and return their names. A StatefulSet never replaces those.
+
+    A pod whose member is still ONLINE is deleted only if no other member is down or stopping.
+    """
+    topology = snapshot.topology
+    online = {member.pod for member in topology.members if member.state == "ONLINE"}
+    is_complete = len(online) == topology.expected and not any(map(is_terminating, snapshot.servers))
+    # A group of two needs both votes. A single server cannot be replaced in any other way.
+    can_lose_member = is_complete and topology.expected != 2
+    deleted: list[str] = []
+    for pod in changed:
+        name = name_of(pod)
+        if is_ready(pod) or is_terminating(pod):
+            continue
+        if name in online and (deleted or not can_lose_member):
+            log("deletion-skipped", pod=name, why=f"it is not ready, but the group needs its vote: {sorted(online)}")
+            continue
+        with suppress(NotFound, Conflict):
+            kube.delete("pods", name, uid=server_instance(pod).uid)
+            log("pod-deleted", pod=name, why=why)
+            deleted.append(name)
+    return deleted
 
 
 def release_stopped(kube: Kube, pods: Iterable[Object]) -> None:

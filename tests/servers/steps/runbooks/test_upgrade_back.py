@@ -13,6 +13,7 @@ from steps.cluster.model.operator.images import pause_updates, resume_updates, u
 from steps.cluster.state.topology import Member, Topology
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.errors import StepError
+from steps.runbooks.set_config.restart import replace_crashing
 from steps.runbooks.upgrade_cluster import rollback
 from steps.runbooks.upgrade_cluster import step as upgrade_cluster
 from steps.runbooks.upgrade_cluster.roll import RollingUpgrade
@@ -103,3 +104,17 @@ def test_unready_pod_of_an_online_member_is_not_deleted_with_a_failed_one(kube: 
     assert done == ["deleted pod a-2, which did not start"], "deleting a-1 too would leave a-0 without quorum"
     done = rollback._delete_broken(kube, snapshot(pods[:2], ["a-0", "a-1", "a-2"]), "9.7.3")
     assert done == ["deleted pod a-1, which did not start"]
+
+
+def test_server_that_has_crashed_once_keeps_its_pod_while_the_group_needs_it(kube):
+    recovered = pod(kube, "a-1", "9.7.4", ready=False)
+    crash = {"name": "mysql", "restartCount": 1, "lastState": {"terminated": {"exitCode": 1}}}
+    recovered["status"]["containerStatuses"] = [crash]
+    assert not replace_crashing(kube, snapshot([recovered], ["a-0", "a-1"]), {}, set())
+    assert replace_crashing(kube, snapshot([recovered], ["a-0", "a-2"]), {}, set()) == "a-1"
+
+
+def test_member_whose_pod_is_stopping_does_not_count_as_a_vote(kube):
+    pods = [pod(kube, "a-0", "9.7.3", ready=True), pod(kube, "a-1", "9.7.4", ready=False)]
+    pods[0]["metadata"]["deletionTimestamp"] = "2030-01-01T00:00:00Z"
+    assert not rollback._delete_broken(kube, snapshot(pods, ["a-0", "a-1", "a-2"]), "9.7.3")
