@@ -29,10 +29,10 @@ from steps.cluster.model import client
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.move_record import active_move, move_refusals
-from steps.cluster.model.policy import approved_plan, protection
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.approval import AWAITS_APPROVAL, Approval, Asks
 from steps.cluster.model.policy.auto_repair import CURES, RepairPolicy
 from steps.cluster.model.policy.declared import with_declared
-from steps.cluster.model.policy.production import is_production, is_protected
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.operations.event_handover import keeping_events
@@ -67,7 +67,6 @@ FAILURE = "failure"
 RELEASE_SECONDS = 60.0
 """Time to keep retrying the release of the lock before leaving it to the exit handler."""
 REFUSED = "The run was refused, and nothing was changed:"
-AWAITS_APPROVAL = "Waiting for approval, nothing was changed."
 
 
 @dataclass(kw_only=True)
@@ -302,8 +301,9 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             return ""
         if plan.nothing_to_do:
             return plan.nothing_to_do
-        if protection.asks_for_approval(self.options.namespace, self.cluster):
-            return self._request_approval(plan)
+        approval = Approval.of_change(self.options)
+        if approval.is_needed:
+            return self._request_approval(approval, plan)
         approved_plan.require_covered(_scope(plan))
         refuse_if_stopped(self.stop_reason)
         return ""
@@ -314,18 +314,17 @@ class Change(ABC, Generic[Options, Outputs, Found]):
         Args:
             outputs: Returns the outputs of that step, also after a refusal.
         """
-        # Fail if the cluster's entry in the ConfigMap tiphys-clusters is unreadable, because it might require approval.
-        resource = with_declared(self.kube, self.resource, strict=True)
         plan = self._checked_plan()
         found = plan.found
         if plan.refusals:
             decision = Decision(text=self.describe_refusal(plan), found=found, is_refused=True)
             raise self.refusal(plan, outputs(decision))
+        approval = Approval.of_preflight(self.kube, self.options, self._asks(plan))
         if self.dry_run:
             return outputs(Decision(text=plan.nothing_to_do or self._describe_plan(plan, DRY_RUN), found=found))
-        asks = is_protected(resource.labels) if self.automatic else is_production(resource.labels)
-        if asks or (self.always_asks and not plan.nothing_to_do):
-            return outputs(Decision(text=self._request_approval(plan), go=True, needs_approval=True, found=found))
+        if approval.is_needed:
+            text = self._request_approval(approval, plan)
+            return outputs(Decision(text=text, go=True, needs_approval=True, found=found))
         return outputs(Decision(text=plan.nothing_to_do or self._describe_plan(plan, ""), go=True, found=found))
 
     def refusal(self, plan: Plan[Found], outputs: object) -> StepError:
@@ -398,10 +397,13 @@ class Change(ABC, Generic[Options, Outputs, Found]):
                 return primary_state_warnings(self.snapshot.topology, self.credentials)
         return []
 
-    def _request_approval(self, plan: Plan[Found]) -> str:
-        """Record what the approval will cover, and return the text that shows it."""
-        terms = approved_plan.request(_scope(plan), plan.may_grow)
-        return "\n".join([self._describe_plan(plan, AWAITS_APPROVAL), *wrapped(terms, indent=0)])
+    def _asks(self, plan: Plan[Found]) -> Asks:
+        if self.always_asks and not plan.nothing_to_do:
+            return Asks.ALWAYS
+        return Asks.IF_PROTECTED if self.automatic else Asks.IN_PRODUCTION
+
+    def _request_approval(self, approval: Approval, plan: Plan[Found]) -> str:
+        return approval.bind(self._describe_plan(plan, AWAITS_APPROVAL), _scope(plan), plan.may_grow)
 
     def _disturbs_move(self) -> bool:
         """Return whether the planned change must wait for a move from another server. A repair never has to."""

@@ -5,6 +5,7 @@ from typing import Any
 
 import click
 
+from steps.cluster.model.policy.approval import ApprovalOutputs
 from steps.core.advice import CLAIMED, Advice, Risk, manual
 from steps.core.declare import option, parameter
 from steps.orchestration.frame.change import Decision
@@ -15,9 +16,7 @@ dry_by_default = option(
 
 
 @dataclass(frozen=True)
-class PreflightOutputs:
-    go: bool = parameter("Whether the run continues. False for a dry run.")
-    needs_approval: bool = parameter("Whether the run waits for approval.")
+class PreflightOutputs(ApprovalOutputs):
     summary: str = parameter("The plan or the result.", is_global=True)
 
     @classmethod

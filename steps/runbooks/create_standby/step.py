@@ -17,8 +17,8 @@ from steps.cluster.model import client
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BACKUPS_LABEL
 from steps.cluster.model.options import dry_run as dry_run_option
+from steps.cluster.model.policy.approval import AWAITS_APPROVAL, Approval
 from steps.cluster.model.policy.declared import with_declared
-from steps.cluster.model.policy.protection import asks_for_approval
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import options as spec_options
 from steps.cluster.model.spec.build import describe_size
@@ -34,7 +34,6 @@ from steps.core.errors import FoundCritical, Refused, Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll
 from steps.core.text import DRY_RUN, format_duration, join_names, numbered, sentence
-from steps.orchestration.frame.change import AWAITS_APPROVAL
 from steps.orchestration.standby.exemptions import Exemptions
 from steps.orchestration.standby.opening import FAILOVER_SECONDS
 from steps.orchestration.standby.own_archive import run_schedule_now
@@ -76,10 +75,11 @@ def plan_standby(options: PlanOptions) -> PlanOutputs:
     """Choose the backup and the binlog history, or check that an existing cluster can follow. Nothing is changed."""
     kube = client.connect(options.namespace)
     start = find_start(kube, options)
+    approval = Approval.of_change(options)
     heading = ""
     if options.dry_run:
         heading = DRY_RUN
-    elif asks_for_approval(options.namespace, options.cluster):
+    elif approval.is_needed:
         heading = AWAITS_APPROVAL
     delay = f", {format_duration(start.role.delay_seconds)} behind" if start.role.delay_seconds else ""
     like = f", with the spec of {options.like}" if options.like else ""
@@ -93,6 +93,8 @@ def plan_standby(options: PlanOptions) -> PlanOutputs:
     elif not start.backup and (options.cpu or options.memory or options.storage_class or options.profile):
         log("warning-given", message="cpu, memory, storage-class and profile apply only to a new cluster.")
     summary = "\n".join([f"{heading} On cluster {options.cluster} this would:".lstrip(), *numbered(actions)])
+    data = "restore a backup" if start.backup else "keep the data that it has"
+    summary = approval.bind(summary, [data, f"follow the history {start.role.history}"])
     return PlanOutputs(not heading, bool(start.backup) and not heading, start.backup, summary)
 
 

@@ -20,6 +20,7 @@ from steps.clients.mysql.held_gtids import executed
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.model import options as shared
 from steps.cluster.model.move_record import Move, Phase, last_move, update
+from steps.cluster.model.policy.approval import ApprovalOutputs
 from steps.cluster.state.move_channel import read_status
 from steps.cluster.state.replication_wait import wait_until_applied
 from steps.cluster.state.topology import read_topology
@@ -115,9 +116,7 @@ class SwitchOptions(CutOverOptions):
 
 
 @dataclass(frozen=True)
-class PreflightOutputs:
-    go: bool = parameter("Whether the cut-over continues. False for a dry run.")
-    needs_approval: bool = parameter("Whether the cut-over waits for approval, which every real run does.")
+class PreflightOutputs(ApprovalOutputs):
     compared: str = parameter("The two outputs compared-since and compared-summary as one.")
     summary: str = parameter("The plan or the result.", is_global=True)
     compared_since: str = parameter("The cluster's own GTIDs before the comparison, for the next step.", default="")

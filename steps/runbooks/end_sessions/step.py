@@ -15,6 +15,7 @@ from steps.cluster.health.stalls.cures import Cures, describe_loss
 from steps.cluster.health.stalls.findings import describe_pileup
 from steps.cluster.health.stalls.names import Kill, fingerprint
 from steps.cluster.health.stalls.waits import Pileup, find_pileups
+from steps.cluster.model.policy.approval import ApprovalOutputs
 from steps.cluster.state.activity.load import IDLE_SECONDS
 from steps.cluster.state.activity.model import MemberActivity, Owner, Session, describe_sessions, printable
 from steps.cluster.state.activity.read import PodAddress, activity_session, read_activity
@@ -73,9 +74,7 @@ class PreflightOptions(SessionOptions):
 
 
 @dataclass(frozen=True)
-class PreflightOutputs:
-    go: bool = parameter("Whether the run continues. False for a dry run, and if there is nothing to end.")
-    needs_approval: bool = parameter("Whether the run requires approval because this is a production cluster.")
+class PreflightOutputs(ApprovalOutputs):
     plan: str = parameter("The sessions and what would be rolled back, or a refusal.", is_global=True)
 
 

@@ -12,6 +12,7 @@ from steps.backups.status.backups import backup_status, judge_backups, read_back
 from steps.cluster.model import client
 from steps.cluster.model import options as shared
 from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.approval import Approval, ApprovalOutputs
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.core.declare import option_field, parameter, step
@@ -67,9 +68,7 @@ def drill_measure(options: FailoverMeasureOptions) -> MeasureOutputs:
 
 
 @dataclass(frozen=True)
-class DrillPreflightOutputs:
-    go: bool = parameter("Whether the drill continues. False for a dry run.")
-    needs_approval: bool = parameter("Whether the drill requires approval because this is a production cluster.")
+class DrillPreflightOutputs(ApprovalOutputs):
     primary: str = parameter("Pod name of the target, usually the primary.")
     plan: str = parameter("The drill's plan and the results of the preflight checks.", is_global=True)
 
@@ -94,8 +93,9 @@ def drill_preflight(options: FailoverPreflightOptions) -> DrillPreflightOutputs:
         plan += f" Backup status: {summary or 'no backups are configured (label tiphys.dev/backups)'}."
     if app_endpoint := application_of(kube, options):
         plan += f" Application monitoring: {require_answers(app_endpoint)}."
-    needs_approval = facts.production and not options.dry_run
-    if needs_approval:
-        plan += f" {approved_plan.request(options.scope)} If another pod then has the target's role, it gets the fault."
+    approval = Approval.of_preflight(kube, options)
+    if approval.is_needed:
+        plan += " If another pod has the target's role after the approval, it gets the fault."
+    plan = approval.bind(plan, options.scope)
     log("plan-made", group=facts.topology.summary(), routers=facts.routers_ready, plan=plan, dry_run=options.dry_run)
-    return DrillPreflightOutputs(go=not options.dry_run, needs_approval=needs_approval, primary=target.pod, plan=plan)
+    return DrillPreflightOutputs(not options.dry_run, approval.is_needed, primary=target.pod, plan=plan)

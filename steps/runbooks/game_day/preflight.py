@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from steps.clients.kube.kubectl import kubectl
 from steps.cluster.model import client
-from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.approval import Approval, ApprovalOutputs
 from steps.cluster.model.policy.declared import read_declarations
 from steps.cluster.model.policy.production import is_production
 from steps.core.declare import parameter, step
@@ -17,9 +17,7 @@ from steps.runbooks.game_day.options import PreflightOptions
 
 
 @dataclass(frozen=True)
-class GameDayPreflightOutputs:
-    go: bool = parameter("Whether the game day continues. False for a dry run.")
-    needs_approval: bool = parameter("Whether the game day requires approval because this is a production cluster.")
+class GameDayPreflightOutputs(ApprovalOutputs):
     plan: str = parameter("The game day's plan and the results of the preflight checks.", is_global=True)
 
 
@@ -58,14 +56,14 @@ def game_day_preflight(options: PreflightOptions) -> GameDayPreflightOutputs:
     production = is_production(labels)
     drill_list = ", ".join(f"{number}. {entry.label}" for number, entry in enumerate(entries, 1))
     opening = f"{DRY_RUN} This game day would run" if options.dry_run else "This game day runs"
-    approval = " A single approval at the start covers all drills." if production else ""
+    single_approval = " A single approval at the start covers all drills." if production else ""
     text = (
         f"{opening} {counted(len(entries), 'drill')} on cluster {cluster}: {drill_list}. Each drill waits for a steady "
-        f"cluster and runs its own safety checks.{approval} Current state: {status.summary}."
+        f"cluster and runs its own safety checks.{single_approval} Current state: {status.summary}."
     )
-    needs_approval = production and not options.dry_run
-    if needs_approval:
-        approved_plan.request(plan.scope(cluster, entries))
+    approval = Approval.of_preflight(kube, options)
+    if approval.is_needed:
         text += " The approval covers only this list. Each drill chooses its pod or node when it starts."
+    text = approval.bind(text, plan.scope(cluster, entries))
     log("plan-made", plan=text, dry_run=options.dry_run)
-    return GameDayPreflightOutputs(go=not options.dry_run, needs_approval=needs_approval, plan=text)
+    return GameDayPreflightOutputs(go=not options.dry_run, needs_approval=approval.is_needed, plan=text)

@@ -14,6 +14,7 @@ from steps.backups.status.backups import backup_status, judge_backups, read_back
 from steps.cluster.model import client
 from steps.cluster.model import options as shared
 from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.approval import Approval, ApprovalOutputs
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.core.declare import option_field, parameter, step
@@ -115,9 +116,7 @@ def drain_measure(options: DrainMeasureOptions) -> MeasureOutputs:
 
 
 @dataclass(frozen=True)
-class DrainPreflightOutputs:
-    go: bool = parameter("Whether the drill continues. False for a dry run.")
-    needs_approval: bool = parameter("Whether the drill requires approval because this is a production cluster.")
+class DrainPreflightOutputs(ApprovalOutputs):
     node: str = parameter("Name of the node to drain.", is_global=True)
     plan: str = parameter("The drill's plan and the results of the preflight checks.", is_global=True)
 
@@ -148,10 +147,8 @@ def drain_preflight(options: DrainPreflightOptions) -> DrainPreflightOutputs:
         text = "\n".join([text, *wrapped(sessions, f"{'sessions':<11}", indent=11)])
     if app_endpoint := application_of(kube, options):
         text += f"\n{'users':<11}{require_answers(app_endpoint)}"
-    needs_approval = facts.production and not dry_run
-    if needs_approval:
-        terms = approved_plan.request(scope(inventory), may_grow="the list of Routers and other pods that lose no data")
-        text = "\n".join([text, *wrapped(terms, indent=0)])
+    approval = Approval.of_preflight(kube, options)
+    text = approval.bind(text, scope(inventory), "the list of Routers and other pods that lose no data")
     evicts = len(inventory.to_evict)
     log("plan-made", group=facts.topology.summary(), node=inventory.node, evicts=evicts, dry_run=dry_run)
-    return DrainPreflightOutputs(go=not dry_run, needs_approval=needs_approval, node=inventory.node, plan=text)
+    return DrainPreflightOutputs(go=not dry_run, needs_approval=approval.is_needed, node=inventory.node, plan=text)

@@ -13,6 +13,7 @@ from steps.cluster.locks.record import SUSPENDED
 from steps.cluster.locks.waiting_rollback import after_rebuild
 from steps.cluster.model import options as shared
 from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.approval import ApprovalOutputs
 from steps.cluster.operations.inherited_config import inherit_configuration
 from steps.cluster.state.topology import Topology, read_topology
 from steps.core.advice import Advice
@@ -79,9 +80,7 @@ class RebuildMemberOptions(RebuildOptions):
 
 
 @dataclass(frozen=True)
-class RebuildPreflightOutputs:
-    go: bool = parameter("Whether the rebuild continues. False for a dry run.")
-    needs_approval: bool = parameter("Whether the rebuild requires approval because this is a production cluster.")
+class RebuildPreflightOutputs(ApprovalOutputs):
     claim_uid: str = parameter("UID of the claim to delete.")
     errant_gtids: str = parameter("GTID set of the member's transactions that the group lacks.", is_global=True)
     plan: str = parameter("The plan and the results of the checks, or the reasons for a refusal.", is_global=True)

@@ -46,8 +46,7 @@ from steps.cluster.model.move_record import require_no_move
 from steps.cluster.model.options import RunOptions
 from steps.cluster.model.options import dry_run as dry_run_option
 from steps.cluster.model.policy import approved_plan
-from steps.cluster.model.policy.declared import read_declarations, with_declared
-from steps.cluster.model.policy.production import is_production
+from steps.cluster.model.policy.approval import Approval, ApprovalOutputs, Asks
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import read_restores
 from steps.core.advice import manual, offer
@@ -125,9 +124,7 @@ class RecoverTableOptions(_Target):
 
 
 @dataclass(frozen=True)
-class RecoverPreflightOutputs:
-    go: bool = parameter("Whether the recovery continues. False for a dry run.")
-    needs_approval: bool = parameter("Whether the run replaces production tables, or the cluster is protected.")
+class RecoverPreflightOutputs(ApprovalOutputs):
     request: str = parameter("The tables and transactions to recover, encoded for the next step.")
     plan: str = parameter("What the run loads, replays and changes.", is_global=True)
 
@@ -152,9 +149,8 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
     if not (patterns := split_patterns(options.tables)):
         raise BadParameters("`tables` is empty. Specify the tables to recover, such as shop.orders.")
     kube = client.connect(options.namespace)
-    # With `replace`, fail if the cluster's entry in the ConfigMap tiphys-clusters is unreadable.
-    # An unreadable entry in tiphys-clusters might declare that this is a production cluster.
-    resource = with_declared(kube, kube.cluster(options.cluster), strict=options.replace)
+    approval = Approval.of_preflight(kube, options, Asks.IN_PRODUCTION if options.replace else Asks.IF_PROTECTED)
+    resource = kube.cluster(options.cluster)
     require_no_move(resource)
     if (options.replace or multi_primary.read(resource)) and (reasons := lock_refusals(resource, options.workflow)):
         raise Refused.because(reasons)
@@ -165,15 +161,13 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
         request, plan = _plan_request(bucket, live, recovery, patterns, options.replace)
         if go:
             _hold(bucket, recovery.backup.name, options.workflow)
-    replaces_production = options.replace and is_production(resource.labels)
-    needs_approval = go and (replaces_production or read_declarations(kube).may_protect(resource))
-    if needs_approval:
+    if approval.is_needed:
         with live.session() as connection:
             scope = approval_scope(connection, request, options.replace)
         may_grow = "the number of later changes to the rows" if options.replace else ""
-        plan += f"\n  {approved_plan.request(scope, may_grow)}"
+        plan = approval.bind(plan, scope, may_grow)
     log("plan-made", plan=plan, dry_run=options.dry_run)
-    return RecoverPreflightOutputs(go, needs_approval, request.encode(), plan)
+    return RecoverPreflightOutputs(go, approval.is_needed, request.encode(), plan)
 
 
 def _plan_request(

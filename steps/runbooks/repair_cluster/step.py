@@ -13,6 +13,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.health.finding import Finding, advice_of
 from steps.cluster.model.options import RunOptions, accepted_findings, finding_names
+from steps.cluster.model.policy.approval import ApprovalOutputs
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import pod_name
@@ -105,9 +106,7 @@ class RepairClusterOptions(RepairOptions):
 
 
 @dataclass(frozen=True)
-class RepairPreflightOutputs:
-    go: bool = parameter("Whether the repair continues. False for a dry run.")
-    needs_approval: bool = parameter("Whether the repair requires approval because this is a production cluster.")
+class RepairPreflightOutputs(ApprovalOutputs):
     kept_gtids: str = parameter("GTID set of the transactions that the plan keeps.")
     plan: str = parameter("Each member's state, the actions and the possible losses, or a refusal.", is_global=True)
 

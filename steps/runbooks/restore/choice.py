@@ -14,9 +14,11 @@ from steps.backups.physical.seeding.choice import check_same_backup
 from steps.backups.recovery.target import find_plan, parse_target
 from steps.backups.restoring.stored_request import Parameters
 from steps.clients.kube.workflows import arguments_of
-from steps.cluster.model import client
-from steps.cluster.model.policy import approved_plan, protection
-from steps.orchestration.frame.change import AWAITS_APPROVAL, Plan
+from steps.cluster.model import client, standby_role
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.approval import AWAITS_APPROVAL, Approval
+from steps.core.declare import RUNBOOK
+from steps.orchestration.frame.change import Plan
 from steps.runbooks.restore import request
 from steps.runbooks.restore.options import BackupSelection, NewClusterOptions
 
@@ -51,7 +53,8 @@ class BackupChoice(Generic[Options]):
         self.location = options.location(options.namespace)
         self.bucket = self.location.open(connections)
         self.resource = self.kube.find_cluster(self.cluster)
-        self.asks = not options.dry_run and protection.asks_for_approval(options.namespace, self.cluster)
+        self._approval = Approval.of_change(options)
+        self.asks = self._approval.is_needed
         self.is_read_only = options.dry_run or self.asks
 
     def continue_clone(self, begun: str) -> None:
@@ -107,10 +110,11 @@ class BackupChoice(Generic[Options]):
         """Return a plan as text. If the step asks for approval, also record what the approval covers."""
         if not self.asks:
             return "\n".join(plan.actions)
-        return "\n".join([AWAITS_APPROVAL, *plan.actions, approved_plan.request(plan.scope or (), plan.may_grow)])
+        return self._approval.bind("\n".join([AWAITS_APPROVAL, *plan.actions]), plan.scope or (), plan.may_grow)
 
 
 def require_approved(make_plan: Callable[[], Plan[None]]) -> None:
     """Raise Refused if the run's approval does not cover its new plan. Other runs skip the plan, which is slow."""
-    if approved_plan.exists():
+    has_own_plan = os.environ.get(RUNBOOK) == standby_role.CREATE  # Its first step has compared that plan.
+    if approved_plan.exists() and not has_own_plan:
         approved_plan.require_covered(make_plan().scope or ())

@@ -23,9 +23,8 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.move_record import require_no_move
 from steps.cluster.model.options import RunOptions, accepted_findings, finding_names, resubmit
-from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.approval import Approval
 from steps.cluster.model.policy.declared import with_declared
-from steps.cluster.model.policy.production import is_production
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.cluster_set import require_writable
 from steps.cluster.state.topology import read_topology
@@ -170,22 +169,21 @@ def undo_preflight(options: UndoPreflightOptions) -> UndoPreflightOutputs:
     """Compare the transactions' rows with the live tables, and report what an undo would change."""
     request = options.request()
     kube = client.connect(options.namespace)
-    # Fail if the labels declared for the cluster cannot be read, because they might mark it as a production cluster.
-    resource = with_declared(kube, kube.cluster(options.cluster), strict=True)
+    approval = Approval.of_preflight(kube, options)
+    resource = with_declared(kube, kube.cluster(options.cluster))
     require_no_move(resource)
-    production = is_production(resource.labels)
     if reasons := lock_refusals(resource, options.workflow):
         result = Result(options.cluster, request.gtids, Verdict.REFUSED, problem=str(Refused.because(reasons)))
-    elif options.dry_run or production:
+    elif options.dry_run or approval.is_needed:
         result = _undo(kube, resource, request)
     else:
         result = Result(options.cluster, request.gtids, deferred=True)
     planned = result.verdict == Verdict.PLANNED
     go = planned and not options.dry_run
-    needs_approval = go and production
+    needs_approval = go and approval.is_needed
     advice = []
     if needs_approval:
-        advice.append(approved_plan.request(result.scope, "the number of rows"))
+        advice.append(approval.bind("", result.scope, "the number of rows"))
     elif planned and options.dry_run:
         advice.append("Nothing was changed.")
     if not go:

@@ -40,6 +40,8 @@ class Plan:
     refusals: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     updates_paused: bool = False
+    rehearsal: str = ""
+    """A digest of the definitions that a scratch server has tried."""
 
     @property
     def is_done(self) -> bool:

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import hashlib
+import re
 import tempfile
 from dataclasses import replace
 from pathlib import Path
 
 from mysql.connector import errorcode
 
+from steps.backups.comparison.inventory import Inventory
 from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading.missing import MissingObject
 from steps.backups.restoring.primary import find_primary
 from steps.cluster.model.client import Kube
+from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.version_path import Finding, Version
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -33,11 +37,25 @@ def unrehearsed(plan: Plan, reason: str) -> Plan:
 
 def rehearsed(kube: Kube, plan: Plan, workflow: str, *, is_accepted: bool) -> Plan:
     """Return the plan with the findings of a rehearsal, or with a note if none was possible."""
-    version = plan.path.target
     try:
-        tried, rejected = _rehearse(kube, plan.cluster, workflow, version)
+        with tempfile.TemporaryDirectory() as folder:
+            return _rehearse(kube, plan, workflow, FolderSource(Path(folder)), is_accepted=is_accepted)
     except StepError as error:
         return unrehearsed(plan, f"the rehearsal on a scratch server failed: {error}")
+
+
+def _rehearse(kube: Kube, plan: Plan, workflow: str, dump: FolderSource, *, is_accepted: bool) -> Plan:
+    version = plan.path.target
+    primary = find_primary(kube, plan.cluster)
+    source = SourceServer("", primary.host, primary.port, primary.credentials)
+    to_load, inventory = repeat_after_ddl(lambda: dump_definitions(source, Schemas(), dump, kube.namespace))
+    tried = len(inventory.definitions)
+    digest = _digest(inventory)
+    if approved_plan.covers(digest):
+        return replace(plan, warnings=(*plan.warnings, "no definition has changed since the approved rehearsal"))
+    with scratch_server(kube, plan.cluster, workflow, str(version), "upgrade") as scratch:
+        imitate_cluster(scratch, primary, source)
+        rejected = load_definitions(scratch, dump, to_load, plan.cluster)
     findings = sorted((_finding(each, version) for each in rejected), key=lambda each: not each.stops)[:_MOST_FINDINGS]
     refusals = [str(each) for each in findings if each.stops and not is_accepted]
     note = f"a scratch server of {version} has tried {counted(tried, 'definition')}, and rejected {len(rejected)}"
@@ -46,19 +64,14 @@ def rehearsed(kube: Kube, plan: Plan, workflow: str, *, is_accepted: bool) -> Pl
         findings=(*plan.findings, *findings),
         refusals=(*plan.refusals, *refusals),
         warnings=(*plan.warnings, note),
+        rehearsal=digest,
     )
 
 
-def _rehearse(kube: Kube, cluster: str, workflow: str, version: Version) -> tuple[int, list[MissingObject]]:
-    """Return the number of definitions, and those that were rejected."""
-    primary = find_primary(kube, cluster)
-    source = SourceServer("", primary.host, primary.port, primary.credentials)
-    with tempfile.TemporaryDirectory() as folder:
-        dump = FolderSource(Path(folder))
-        plan, inventory = repeat_after_ddl(lambda: dump_definitions(source, Schemas(), dump, kube.namespace))
-        with scratch_server(kube, cluster, workflow, str(version), "upgrade") as scratch:
-            imitate_cluster(scratch, primary, source)
-            return len(inventory.definitions), load_definitions(scratch, dump, plan, cluster)
+def _digest(inventory: Inventory) -> str:
+    """Identify the definitions. The counters of tables are left out, because every insert changes them."""
+    text = re.sub(r" AUTO_INCREMENT=\d+", "", repr(inventory.definitions))
+    return hashlib.sha256(text.encode()).hexdigest()
 
 
 def _finding(rejected: MissingObject, version: Version) -> Finding:

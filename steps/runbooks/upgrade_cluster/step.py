@@ -22,7 +22,8 @@ from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.operator.images import resume_updates, tags
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.model.options import resubmit
-from steps.cluster.model.policy import approved_plan, protection
+from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.approval import AWAITS_APPROVAL, Approval
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import gitops
 from steps.cluster.model.spec.innodbcluster import VERSION, release_of
@@ -38,7 +39,6 @@ from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.termination import fail_on_sigterm
-from steps.core.text import wrapped
 from steps.orchestration.frame import change as frame
 from steps.orchestration.frame.measured import MeasuredChange
 from steps.orchestration.measured import measured_output
@@ -171,9 +171,10 @@ def check_upgrade(options: CheckUpgradeOptions) -> CheckUpgradeOutputs:
             advice = review.advice(NAME, options) or _acceptance(plan, resource, options)
             raise Refused.because(plan.refusals, CheckUpgradeOutputs(False, False, summary, change), advice)
         return CheckUpgradeOutputs(plan.make_backup, False, summary, change)
-    if protection.asks_for_approval(options.namespace, options.cluster):
-        terms = wrapped(approved_plan.request(plan.scope()), indent=0)
-        return CheckUpgradeOutputs(False, False, "\n".join([frame.AWAITS_APPROVAL, summary, *terms]))
+    approval = Approval.of_change(options)
+    if approval.is_needed:
+        summary = approval.bind(f"{AWAITS_APPROVAL}\n{summary}", [*plan.scope(), plan.rehearsal])
+        return CheckUpgradeOutputs(False, False, summary)
     approved_plan.require_covered(plan.scope())
     return CheckUpgradeOutputs(plan.make_backup, True, summary)
 

@@ -4,14 +4,17 @@ import pytest
 
 from tests.help.scenarios.platform_run import UNSYNCED
 from tests.help.scenarios.shop_writers import Shop
+from tests.help.scenarios.two_sites import Site
 from tiphys.local.mysql import packages
 
 pytestmark = pytest.mark.variation
 
+VALUES = {"backup_max_age": 0, "allow_outage": True, "measure": False, "accept": "series,operator"}
+
 
 def test_definition_that_the_new_series_rejects_is_refused(platform, monkeypatch, request):
     def dry_run(version, **more):
-        values = {"backup_max_age": 0, "allow_outage": True, "measure": False, "accept": "series,operator"} | more
+        values = VALUES | more
         done = platform.run("upgrade-cluster", cluster="older", version=version, dry_run=True, **values)
         assert not platform.kube.all("innodbclusters", f"tiphys.dev/scratch={done.name}")
         return done.phase, " ".join(done.outputs["summary"].split())
@@ -32,3 +35,12 @@ def test_definition_that_the_new_series_rejects_is_refused(platform, monkeypatch
     shop.commit(f"DROP PROCEDURE {shop.schema}.lend")
     phase, summary = dry_run(new)
     assert phase == "Succeeded" and "and rejected 0" in summary, summary
+
+    site = Site(platform, "older")
+    platform.kube.label("innodbclusters", "older", {"tiphys.dev/protected": "on"})
+    shop.commit(f"CREATE TABLE {shop.schema}.counted (id SERIAL PRIMARY KEY)")
+    run = platform.submit("upgrade-cluster", cluster="older", version=new, **VALUES)
+    site.wait_for_form(run)
+    shop.commit(f"INSERT INTO {shop.schema}.counted VALUES ()")
+    log = " ".join(platform.logs(site.approve(run)).split())
+    assert "no definition has changed since the approved rehearsal" in log

@@ -48,6 +48,10 @@ def confirm() -> None:
         write_output(APPROVED, os.environ[VARIABLE])
 
 
+def covers(phrase: str) -> bool:
+    return _digest(phrase) in (_recorded() or ())
+
+
 def require_covered(scope: Collection[str]) -> None:
     """Raise Refused if the run has an approved plan, and `scope` goes beyond it. A smaller plan is covered."""
     approved = _recorded()

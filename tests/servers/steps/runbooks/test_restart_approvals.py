@@ -7,9 +7,9 @@ import pytest
 
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.policy import approved_plan, protection
+from steps.cluster.model.policy.approval import AWAITS_APPROVAL
 from steps.cluster.model.policy.declaration import PROTECTED
 from steps.core.errors import Refused
-from steps.orchestration.frame.change import AWAITS_APPROVAL
 from steps.runbooks.set_config.step import _SetConfig, set_config
 from steps.runbooks.set_resources.step import _SetResources, set_resources
 from steps.runbooks.upgrade_cluster.step import _UpgradeCluster, check_upgrade, upgrade_cluster
