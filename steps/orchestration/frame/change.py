@@ -233,7 +233,7 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             return RepairPolicy.of(with_declared(self.kube, self.resource, strict=True))
         return None
 
-    def _switch_rules(self) -> SwitchRules | None:
+    def switch_rules(self) -> SwitchRules | None:
         """Return the rules that the run's parameters set for a switch, if the runbook has such parameters."""
         return None
 
@@ -279,7 +279,7 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             last_seen = history.updated or datetime.fromisoformat(self.interrupted.since).timestamp()
             history.interruptions.append(max(0.0, time.time() - last_seen))
         self._earlier_history = history
-        if self._switch_rules():
+        if self.switch_rules():
             wait_for_group_action(self.kube, self.cluster, self.stop_reason)
 
     def _outputs_with_history(self, plan: Plan[Found]) -> Outputs:
@@ -356,7 +356,7 @@ class Change(ABC, Generic[Options, Outputs, Found]):
 
     def _checked_plan(self) -> Plan[Found]:
         """Return the runbook's plan, with the refusals that apply to every change."""
-        self._switch_rules()  # An invalid parameter must also fail a run that needs no switch.
+        self.switch_rules()  # An invalid parameter must also fail a run that needs no switch.
         plan = self._own_plan()
         plan = replace(plan, refusals=[*plan.refusals, *self.automatic_refusals()])
         if self.interrupted:
@@ -382,7 +382,7 @@ class Change(ABC, Generic[Options, Outputs, Found]):
         return plan if plan.refusals else _with_warnings(plan, self._primary_state_warnings())
 
     def _with_sessions(self, plan: Plan[Found]) -> Plan[Found]:
-        rules = self._switch_rules()
+        rules = self.switch_rules()
         review = review_switch(self.snapshot.topology, self.credentials, rules or SwitchRules())
         if not review.refusals:
             return _with_warnings(plan, review.warnings)
@@ -479,7 +479,7 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             return
         workflow, name = self.workflow, self.declaration.name
         state = with_rollback_mark(plan.state)
-        if rules := self._switch_rules():
+        if rules := self.switch_rules():
             state = {**state, **rules.lock_state()}
         with hold_lock(self.kube, self.cluster, workflow, name, state=state, expires_after=plan.seconds) as held:
             self.held = held

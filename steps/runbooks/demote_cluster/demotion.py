@@ -36,7 +36,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
     def _own(self) -> Bucket:
         return Bucket.from_environment()
 
-    def _switch_rules(self) -> SwitchRules:
+    def switch_rules(self) -> SwitchRules:
         rules = SwitchRules.parse(self.options.transaction_seconds, self.options.accept, [PROCEDURES, SKIPPED])
         return replace(rules, workflow=self.workflow)
 
@@ -61,7 +61,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
         if reason := self._group_refusal():
             return Plan(refusals=[reason])
         with open_primary(self.kube, self.cluster) as primary:
-            refusals = list(unbound_writers(primary, self._switch_rules().accepted))
+            refusals = list(unbound_writers(primary, self.switch_rules().accepted))
             archive = running_archive(self._own, self.resource, primary.group)
         if archive is None:
             return Plan(refusals=[*refusals, f"{self.cluster} has no running binlog archive: run check-cluster"])
@@ -103,7 +103,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
 
     def _skip_refusals(self, successor: str) -> list[str]:
         """A standby in this namespace is read directly, because `to` may be from before the skip."""
-        if SKIPPED in self._switch_rules().accepted:
+        if SKIPPED in self.switch_rules().accepted:
             return []
         standbys = [role for role in map(role_of, self.kube.clusters()) if role.phase == Phase.STANDBY]
         losses = [role.describe_skipped() for role in standbys if role.standby_id == successor and role.skipped]
@@ -128,7 +128,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
 
     def _fence(self) -> None:
         """Stop the writes, wait for the archive, and pass the point of no return."""
-        rules = self._switch_rules()
+        rules = self.switch_rules()
         with control_primary(self.kube, self.cluster) as primary:
             if (role := self._role()).phase != Phase.DEMOTING:
                 return

@@ -90,7 +90,7 @@ class _ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found])
     polls_stop_reason = True
     growth: Growth | None = None
 
-    def _switch_rules(self) -> SwitchRules:
+    def switch_rules(self) -> SwitchRules:
         return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
 
     def plan(self) -> Plan[_Found]:

@@ -89,7 +89,7 @@ class _RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutput
     completed = "All servers were restarted"
     _already_stopped: Sequence[str] = ()
 
-    def _switch_rules(self) -> SwitchRules:
+    def switch_rules(self) -> SwitchRules:
         return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
 
     def plan(self) -> Plan[_Found]:

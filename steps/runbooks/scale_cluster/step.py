@@ -121,7 +121,7 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
             return []
         return [cluster_lock.locked_message(self.cluster, lock, self.kube.namespace)]
 
-    def _switch_rules(self) -> SwitchRules:
+    def switch_rules(self) -> SwitchRules:
         return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
 
     def plan(self) -> Plan[_Found]:
@@ -239,7 +239,7 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     def _move_primary(self, pod: str) -> None:
         current = self._current_size(read_cluster(self.kube, self.cluster, self.credentials), self.options.servers)
         others = ranked_pods(self._successors(current), current.weights, current.queued)
-        rules = self._switch_rules()
+        rules = self.switch_rules()
         seconds = min(rules.wait_seconds, self.options.timeout_seconds)
         rules = replace(rules, wait_seconds=seconds, workflow=self.workflow)
         move_primary(self.kube, self.cluster, pod, self.credentials, rules=rules, alternatives=others)

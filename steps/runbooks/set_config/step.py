@@ -95,7 +95,7 @@ class _SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
         text = self.options.settings or ""
         return parse(text) if text.strip() else None
 
-    def _switch_rules(self) -> SwitchRules:
+    def switch_rules(self) -> SwitchRules:
         return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
 
     def plan(self) -> frame.Plan[_Found]:

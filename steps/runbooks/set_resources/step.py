@@ -118,7 +118,7 @@ class _SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fo
         options = self.options
         return RestartOptions(member_seconds=options.member_timeout_seconds, allow_outage=options.allow_outage)
 
-    def _switch_rules(self) -> SwitchRules:
+    def switch_rules(self) -> SwitchRules:
         return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
 
     def plan(self) -> Plan[_Found]:

@@ -128,7 +128,7 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         lock = cluster_lock.read_annotation(self.resource)
         return [cluster_lock.locked_message(self.cluster, lock, self.kube.namespace)] if lock else []
 
-    def _switch_rules(self) -> SwitchRules:
+    def switch_rules(self) -> SwitchRules:
         return SwitchRules.parse(self.options.transaction_seconds, self.options.accept, [*ACCEPTABLE, DIVERGENCE])
 
     def plan(self) -> Plan[_Found]:
@@ -177,7 +177,7 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
 
     def apply(self, found: _Found) -> None:
         options, seconds = self.options, self.options.timeout_seconds
-        rules = replace(self._switch_rules(), wait_seconds=seconds, workflow=self.workflow)
+        rules = replace(self.switch_rules(), wait_seconds=seconds, workflow=self.workflow)
         earlier = multi_primary.read(self.resource) or multi_primary.MultiPrimaryMode("", "", "")
         with self._history_store.updating() as history:
             history.actions = [f"started the switch to {found.target.value} mode"]

@@ -108,12 +108,12 @@ class _SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, 
     confirmation = "the switch did not complete"
     _promoted: Member | None = None
 
-    def _switch_rules(self) -> SwitchRules:
+    def switch_rules(self) -> SwitchRules:
         return SwitchRules.parse(self.options.transaction_seconds, self.options.accept, [DIVERGENCE])
 
     def plan(self) -> Plan[_Found]:
         options = self.options
-        accepted = DIVERGENCE in self._switch_rules().accepted
+        accepted = DIVERGENCE in self.switch_rules().accepted
         if accepted and not options.to:
             raise BadParameters(
                 f"accept={DIVERGENCE} applies only to a member that you name. Set to=POD, or omit accept."
@@ -189,9 +189,7 @@ class _SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, 
     def apply(self, found: _Found) -> None:
         self.started = time.monotonic()
         seconds = self.options.timeout_seconds
-        rules = replace(
-            self._switch_rules(), wait_seconds=seconds, workflow=self.workflow, stop_reason=self.stop_reason
-        )
+        rules = replace(self.switch_rules(), wait_seconds=seconds, workflow=self.workflow, stop_reason=self.stop_reason)
         with self.writes.during(SWITCH) if self.writes else nullcontext():
             self._promoted = move_primary(
                 self.kube,

@@ -219,7 +219,7 @@ class _UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutput
     completed = "All members now run the new version"
     upgrade: RollingUpgrade | None = None
 
-    def _switch_rules(self) -> SwitchRules:
+    def switch_rules(self) -> SwitchRules:
         return SwitchRules.parse(self.options.transaction_seconds, self.options.accept, ACCEPTABLE)
 
     def plan(self) -> frame.Plan[_Found]:

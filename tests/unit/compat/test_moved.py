@@ -63,3 +63,23 @@ def test_unknown_name_still_raises_import_error():
     with pytest.raises(ImportError, match="Nothing"):
         exec("from steps.drill.measure import Nothing")
     assert not hasattr(importlib.import_module("steps.drill"), "Nothing")
+
+
+def test_no_more_current_functions_are_wrapped():
+    patches = {old for old in TARGETS if set(old.partition(":")[2]) & set(".(")}
+    assert len(patches) <= 578, "keep the released signature, and add a parameter or a function"
+
+
+@pytest.mark.parametrize(
+    "old, name",
+    [
+        ("steps.cluster._standby.role", "role_of"),
+        ("steps.cluster._standby.status", "judge_role"),
+        ("steps.cluster._activity.kill", "kill_if_connected"),
+        ("steps.cluster._query_logs", "NO_QUERY_LOGS"),
+        ("steps.runbooks.promote_standby._step", "promote_standby"),
+    ],
+)
+def test_released_module_with_an_underscore_resolves(old, name):
+    with pytest.warns(DeprecationWarning, match="has moved to"):
+        assert getattr(importlib.import_module(old), name)

@@ -1,11 +1,25 @@
-"""Tests which modules the record of a release covers."""
+"""Tests that modules have plain names, and that each runbook has the usual files."""
 
-from tests.help.record_api import public_modules
+import re
+
+from steps.core.runbook import runbook_modules
+from tests.help import PROJECT
+from tests.help.record_api import PACKAGES
+
+FILES = [path for package in PACKAGES for path in (PROJECT / package).rglob("*.py")]
 
 
-def test_private_modules_and_the_contents_of_private_packages_are_not_recorded(tmp_path):
-    for name in ("__init__", "__main__", "shown", "_hidden", "_package/__init__", "_package/inner", "compat/old"):
-        path = tmp_path / "steps" / f"{name}.py"
-        path.parent.mkdir(exist_ok=True)
-        path.touch()
-    assert [name for name, _ in public_modules(tmp_path)] == ["steps", "steps.__main__", "steps.shown"]
+def test_no_module_or_package_has_a_leading_underscore():
+    assert [path for path in FILES if re.search("/_[a-z]", str(path.relative_to(PROJECT)))] == []
+
+
+def test_no_module_imports_a_private_name_from_another():
+    statement = re.compile(rf"^ *from (?:{'|'.join(PACKAGES)})\S* import (\([^)]*|.*)", re.MULTILINE)
+    imported = [(path, names) for path in FILES for names in statement.findall(path.read_text())]
+    assert imported and [each for each in imported if re.search(r"\b_[A-Za-z]", each[1])] == []
+
+
+def test_every_runbook_with_its_own_steps_has_one_in_step_py():
+    for runbook in runbook_modules():
+        modules = {path.partition(":")[0] for path, _ in getattr(runbook, "STEPS", {}).values()}
+        assert not modules or f"{runbook.__package__}.step" in modules

@@ -11,6 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from steps.cluster.model.client import Kube
 from steps.core.declare import TargetOptions
 from steps.core.errors import Refused
 from steps.core.registry import COMMANDS, find_step
@@ -155,19 +156,25 @@ def test_released_classes_keep_their_relations():
         assert not isinstance(change, migrate_in.Pause | type("Custom", (migrate_in.Follow,), {}))
 
 
-def test_built_in_run_enters_no_compatibility_code(monkeypatch):
+def test_frame_enters_no_compatibility_code_but_the_client_does(monkeypatch):
     found = sample._Found(wanted=None, topology=None)
     monkeypatch.setattr(sample._SampleLoad, "plan", lambda _: Plan(found=found, waits_for_move=False))
     monkeypatch.setattr(sample._SampleLoad, "credentials", None, raising=False)
     monkeypatch.setattr(sample, "fill", lambda *_, **__: "loaded")
+    entered = modules_entered(lambda: sample.load_sample_data.call(namespace="n", cluster="c"))
+    assert Change.__module__ in entered
+    assert not [module for module in entered if module.startswith("steps.compat")]
+    assert {"steps.moved", "steps.compat.constructors"} <= modules_entered(lambda: Kube(None, "n"))
+
+
+def modules_entered(call):
     entered = set()
     sys.setprofile(lambda frame, *_: entered.add(frame.f_globals.get("__name__", "")))
     try:
-        assert sample.load_sample_data.call(namespace="n", cluster="c") == "loaded"
+        call()
     finally:
         sys.setprofile(None)
-    assert Change.__module__ in entered
-    assert not [module for module in entered if module.startswith("steps.compat")]
+    return entered
 
 
 def built_in_runbooks():
@@ -177,10 +184,15 @@ def built_in_runbooks():
     return [each for each in runbooks if each.__name__ in vars(sys.modules[each.__module__])]
 
 
-def test_no_method_of_a_built_in_runbook_is_replaced():
-    for cls in (Change, MeasuredChange, *built_in_runbooks()):
-        files = {each.__code__.co_filename for each in vars(cls).values() if inspect.isfunction(each)}
-        assert files - {contextlib.__file__} == {inspect.getfile(cls)}
+def test_only_the_subclass_hook_of_the_frame_is_replaced():
+    replaced = {
+        f"{cls.__name__}.{name}"
+        for cls in (Change, MeasuredChange, *built_in_runbooks())
+        for name, member in vars(cls).items()
+        if inspect.isfunction(function := getattr(member, "__func__", member))
+        and function.__code__.co_filename not in (contextlib.__file__, inspect.getfile(cls))
+    }
+    assert replaced == {"Change.__init_subclass__"}
 
 
 def assigned(function):

@@ -20,7 +20,7 @@ from tests.help.mysql.group import ROOT
 from tests.help.mysql.random_tables import Column, Kind, Table, numbered, quoted, table
 from tests.help.runbooks.undo import run_undo
 
-pytestmark = pytest.mark.variation
+pytestmark = pytest.mark.slow
 
 SESSION = "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', timestamp = 1700000000"
 COLLATIONS = "SELECT character_set_name, collation_name FROM information_schema.collations WHERE id <> 63 ORDER BY id"
@@ -108,13 +108,14 @@ def test_rows_without_conflicts_equal_a_server_without_the_mistake(source, copy,
         for subject in map(Subject, random_tables(number, count, tuple(query(live, COLLATIONS)))):
             if subject.has_timestamp_in_key:
                 continue
-            # Skip tables that the server rejects, such as those with a VECTOR column on MySQL 8.4.
+            # Skip tables that the server rejects, such as those whose key is too long.
             with suppress(mysql.connector.Error):
                 for connection in (live, spared):
                     query(connection, subject.table.create)
                     for rid, row in enumerate(subject.table.rows):
                         attempt(connection, subject.insert(rid, row))
                 subjects.append(subject)
+        assert len(subjects) >= count / 3, "the server has rejected most of the tables"
         before = [subject.read(live) for subject in subjects]
 
         start = source.executed()
@@ -220,6 +221,7 @@ def test_bad_deploy_among_other_writes_and_ddl_equals_a_server_without_it(source
                 for rid, row in enumerate(subject.table.rows):
                     on_both(subject.insert(rid, row))
                 subjects.append(subject)
+        assert len(subjects) >= count / 3, "the server has rejected most of the tables"
         original = {subject: set(subject.read(live)) for subject in subjects}
 
         def write_counter(subject):
