@@ -35,7 +35,9 @@ hooks: [docs/site/hooks.py]
 exclude_docs: |
   *.py
   __pycache__/
-not_in_nav: repository/*
+not_in_nav: |
+  repository/*
+  runbooks/*
 
 validation:
   omitted_files: warn
@@ -61,6 +63,9 @@ nav:
       - shared-bucket.md
       - tls.md
       - upgrade.md
+  - Move in:
+      - import.md
+      - migrate-in.md
   - Back up:
       - backups.md
       - physical-backups.md
@@ -69,51 +74,52 @@ nav:
       - prune.md
       - mirror.md
       - standby.md
-  - Recover:
+  - Incidents:
       - which-recovery.md
+      - application-hangs.md
+      - cluster-down.md
+      - purge-binlogs.md
+      - rebuild-member.md
+      - incident-report.md
+      - advice.md
+      - auto-repair.md
+      - troubleshooting.md
+  - Recover:
       - wrong-rows.md
       - undo-transaction.md
       - recover-table.md
-      - restore.md
       - replace-tables.md
-      - restore-reference.md
+      - restore.md
       - physical-restore.md
-      - import.md
-      - migrate-in.md
       - point-in-time.md
-      - advice.md
-      - auto-repair.md
-      - cluster-down.md
       - deleted-cluster.md
       - disaster-recovery.md
+      - restore-reference.md
   - Operate:
-      - join-guard.md
-      - safety.md
       - operations.md
+      - safety.md
       - deploy.md
       - profiles.md
+      - create-database.md
+      - credentials.md
+      - set-config.md
+      - resources.md
+      - storage.md
       - switch-primary.md
       - busy-switch.md
       - rolling-restart.md
-      - rebuild-member.md
-      - set-config.md
-      - multi-primary.md
       - upgrade-mysql.md
+      - multi-primary.md
       - gitops.md
-      - resources.md
-      - storage.md
-      - application-hangs.md
-      - purge-binlogs.md
-      - create-database.md
-      - credentials.md
+  - Monitor:
       - check-cluster.md
-      - compare-members.md
       - fleet.md
-      - incident-report.md
+      - compare-members.md
+      - join-guard.md
       - notifications.md
+  - Automate:
       - webhook.md
       - alerts.md
-      - troubleshooting.md
   - Drill:
       - failover-drill.md
       - node-drain-drill.md
@@ -122,8 +128,10 @@ nav:
   - Reference:
       - runbooks.md
       - commands.md
+      - cli.md
       - settings.md
       - metrics.md
+      - log-events.md
       - RBAC: rights.md
       - formats.md
       - replay-rules.md

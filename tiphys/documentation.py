@@ -1,21 +1,25 @@
-"""Generates docs/runbooks.md, with each runbook's parameters and outputs and all log events, and docs/settings.md."""
+"""Generates the reference pages of the runbooks, the command line, the log events and the settings."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from importlib.resources import files
 from typing import Any
 
+import click
 import yaml
 
 from eventsources.triggerable import INTERNAL_LABEL, NARROWED, TARGETS, withheld
 from steps.core.log import events
 from steps.core.outputs import INTERNAL_PREFIX
 from steps.core.runbook import PREFLIGHT, Declaration, declarations
+from tiphys.cli import cli
 from tiphys.runs.listing import about
 
 PAGE = "../../docs/runbooks.md"
 """Path of the generated runbook reference, relative to manifests/base."""
+
+RUNBOOK_PAGES = "../../docs/runbooks"
 
 SETTINGS_PAGE = "../../docs/settings.md"
 """Path of the generated reference of settings, labels and annotations, relative to manifests/base."""
@@ -28,8 +32,9 @@ Add `--field-manager=tiphys-admin` to every `kubectl` command that changes a set
 removes fields that `kubectl` has set under its default field manager.
 """
 
+_MARK = "<!-- Rendered by `tiphys render` from the source; change that, not this page. -->\n"
+
 _HEAD = """\
-<!-- Rendered by `tiphys render` from the templates; change those, not this page. -->
 # Runbooks and their parameters
 
 Start a runbook with `tiphys submit NAME -p parameter=value --wait`, from the Argo UI, or through the
@@ -47,7 +52,7 @@ See [safety](safety.md#locks) for the meaning of the mutexes and slots. `reap` a
 """
 
 _LOG = """\
-## Log events
+# Log events
 
 Steps log one JSON object per line to stderr, with `time`, `level`, `event`, `workflow`, `step`, and the event's own
 fields. `tiphys logs NAME` shows them in readable form. Alert on `"level": "error"`.
@@ -58,18 +63,42 @@ fields. `tiphys logs NAME` shows them in readable form. Alert on `"level": "erro
 
 
 def runbooks_page(manifests: Iterable[dict[str, Any]]) -> str:
-    """Return the runbook reference in Markdown. It lists the templates by name, then the schedules and log events."""
+    """Return the index of the runbooks and the schedules in Markdown."""
     by_name = sorted(manifests, key=lambda manifest: str(manifest["metadata"]["name"]))
     templates = [manifest for manifest in by_name if manifest["kind"] == "WorkflowTemplate"]
-    parts = [_HEAD, _RULES + "".join(_rules(each) for each in map(_listed, templates) if each), _lists(templates)]
-    parts += [_template(manifest) for manifest in templates]
+    parts = [
+        _MARK + _HEAD,
+        _RULES + "".join(_rules(each) for each in map(_listed, templates) if each),
+        _lists(templates),
+    ]
+    parts += [_index_entry(manifest) for manifest in templates]
     schedules = [_schedule(manifest) for manifest in by_name if manifest["kind"] == "CronWorkflow"]
     if schedules:
         rows = "\n".join(schedules)
         parts.append(f"## Schedules\n\n| CronWorkflow | schedule | purpose |\n| --- | --- | --- |\n{rows}\n")
-    rows = "".join(f"| `{name}` | {event.level} | {_cell(event.meaning)} |\n" for name, event in events().items())
-    parts.append(_LOG + rows)
+    parts.append("## Log events\n\nSee the [list of all events](log-events.md).\n")
     return "\n".join(parts)
+
+
+def reference_pages(manifests: list[dict[str, Any]]) -> dict[str, str]:
+    """Return all pages except that of the settings, by their path relative to manifests/base."""
+    templates = [manifest for manifest in manifests if manifest["kind"] == "WorkflowTemplate"]
+    rows = "".join(f"| `{name}` | {event.level} | {_cell(event.meaning)} |\n" for name, event in events().items())
+    commands = "\n".join(_command_sections(click.Context(cli, info_name="tiphys", terminal_width=88)))
+    return {
+        PAGE: runbooks_page(manifests),
+        **{f"{RUNBOOK_PAGES}/{each['metadata']['name']}.md": runbook_page(each) for each in templates},
+        "../../docs/log-events.md": _MARK + _LOG + rows,
+        "../../docs/cli.md": f"{_MARK}# Command reference\n\n{commands}",
+    }
+
+
+def _command_sections(context: click.Context) -> Iterator[str]:
+    yield f"## {context.command_path}\n\n```text\n{context.get_help()}\n```\n"
+    if isinstance(group := context.command, click.Group):
+        for name in group.list_commands(context):
+            if (command := group.get_command(context, name)) and not command.hidden:
+                yield from _command_sections(click.Context(command, context, name))
 
 
 def settings_page(objects: Iterable[dict[str, Any]]) -> str:
@@ -108,7 +137,7 @@ def _listed(manifest: dict[str, Any]) -> Declaration | None:
 def _rules(runbook: Declaration) -> str:
     mutexes = [f"`{name.format(cluster='NAME')}`" for name in (runbook.lock.run, runbook.lock.work) if name]
     cells = [
-        f"[`{runbook.name}`](#{runbook.name})",
+        f"[`{runbook.name}`](runbooks/{runbook.name}.md)",
         ", ".join(mutexes),
         "yes" * runbook.limited,
         str(runbook.priority),
@@ -145,9 +174,16 @@ def _lists(templates: list[dict[str, Any]]) -> str:
     return "## Runbooks by property\n\n| runbooks that | names |\n| --- | --- |\n" + "".join(lines)
 
 
-def _template(manifest: dict[str, Any]) -> str:
+def _index_entry(manifest: dict[str, Any]) -> str:
+    name = manifest["metadata"]["name"]
+    summary = _cell(manifest["metadata"]["annotations"]["workflows.argoproj.io/description"])
+    return f"## {name}\n\n{summary} See its [parameters and outputs](runbooks/{name}.md).\n"
+
+
+def runbook_page(manifest: dict[str, Any]) -> str:
+    """Return the description, the parameters and the outputs of one template in Markdown."""
     spec = manifest["spec"]
-    lines = [f"## {manifest['metadata']['name']}", "", about(manifest), ""]
+    lines = [f"{_MARK}# {manifest['metadata']['name']}", "", about(manifest), ""]
     if (runbook := _listed(manifest)) and runbook.webhook is None:
         lines += ["Webhooks, GitHub and alerts cannot start this runbook.", ""]
     if parameters := spec.get("arguments", {}).get("parameters", []):
@@ -170,7 +206,7 @@ def _template(manifest: dict[str, Any]) -> str:
         meanings = {p["globalName"]: _cell(p.get("description", "")) for p in outputs}
         lines += [f"| `{name}` | {meaning} |" for name, meaning in meanings.items()]
         lines.append("")
-    return "\n".join(lines)
+    return "\n".join([*lines, "The [index](../runbooks.md#rules) has its locks, approvals and account.", ""])
 
 
 def _default(parameter: dict[str, Any]) -> str:

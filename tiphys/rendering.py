@@ -15,7 +15,7 @@ import yaml
 from sensors.size import check_size
 from tiphys import rights
 from tiphys.chart import files as chart
-from tiphys.documentation import PAGE, SETTINGS_PAGE, runbooks_page, settings_page
+from tiphys.documentation import RUNBOOK_PAGES, SETTINGS_PAGE, reference_pages, settings_page
 from tiphys.install import kustomize, pack, parts
 from tiphys.monitoring import alerts, dashboard, page
 from tiphys.yaml_text import as_yaml
@@ -102,7 +102,7 @@ class Rendering:
             "configurations": ["namespace-fields.conf"],
             "resources": hand_written + sorted(path for path in files if not path.startswith("../")),
         }
-        files[PAGE] = runbooks_page(manifest for _, _, manifest in modules)
+        files |= reference_pages([manifest for _, _, manifest in modules])
         base_objects = [item for path, item in objects.items() if not path.startswith("../")]
         files[SETTINGS_PAGE] = settings_page(base_objects)
         files[rights.PAGE] = rights.rights_page(base_objects, overlays_of(base))
@@ -118,6 +118,7 @@ class Rendering:
         """Return the files on disk that no module renders any more."""
         paths = [path for package in PACKAGES for path in sorted((self.base / package).glob("*.yaml"))]
         paths += sorted((self.base / chart.FOLDER / chart.OBJECTS).glob("*/*.yaml"))
+        paths += sorted((self.base / RUNBOOK_PAGES).glob("*.md"))
         return [name for path in paths if (name := str(path.relative_to(self.base))) not in self.files]
 
     def differences(self) -> list[str]:

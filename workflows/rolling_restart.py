@@ -11,8 +11,8 @@ from workflows.building.sizes import MEASURING
 
 DESCRIPTION = """\
 Restarts the servers of a cluster one at a time, starting with the secondaries. Another member then becomes the primary,
-which stops writes for less than a second, and the old primary restarts last. Each server must be ONLINE and have caught
-up before the next one restarts.
+which pauses writes until open transactions have ended, and the old primary restarts last. Each server must be ONLINE
+and have caught up before the next one restarts.
 
 The run stops if a member does not rejoin in time, if quorum would be at risk, or if a disruption budget blocks an
 eviction. The other servers keep running. To restart only the remaining servers, run it again with `since`. `dry-run`

@@ -146,12 +146,12 @@ spec:
       outputs:
         parameters:
           - name: go
-            description: Whether the cut-over continues. False for a dry run.
+            description: Whether the run continues. False for a dry run.
             valueFrom:
               default: ''
               path: /tmp/outputs/go
           - name: needs-approval
-            description: Whether the cut-over waits for approval, which every real run does.
+            description: Whether the run waits for approval.
             valueFrom:
               default: ''
               path: /tmp/outputs/needs-approval

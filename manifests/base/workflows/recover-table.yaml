@@ -286,12 +286,12 @@ spec:
       outputs:
         parameters:
           - name: go
-            description: Whether the recovery continues. False for a dry run.
+            description: Whether the run continues. False for a dry run.
             valueFrom:
               default: ''
               path: /tmp/outputs/go
           - name: needs-approval
-            description: Whether the run replaces production tables, or the cluster is protected.
+            description: Whether the run waits for approval.
             valueFrom:
               default: ''
               path: /tmp/outputs/needs-approval

@@ -242,12 +242,12 @@ spec:
       outputs:
         parameters:
           - name: go
-            description: Whether the repair continues. False for a dry run.
+            description: Whether the run continues. False for a dry run.
             valueFrom:
               default: ''
               path: /tmp/outputs/go
           - name: needs-approval
-            description: Whether the repair requires approval because this is a production cluster.
+            description: Whether the run waits for approval.
             valueFrom:
               default: ''
               path: /tmp/outputs/needs-approval

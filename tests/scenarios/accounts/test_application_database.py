@@ -31,9 +31,9 @@ def test_manual_and_restored_copy(platform, request):
     with connect(platform, "apps") as connection:
         query(connection, "INSTALL COMPONENT 'file://component_validate_password'")
         query(connection, "SET GLOBAL validate_password.policy = STRONG")
-    manual = (PROJECT / "docs/create-database.md").read_text().replace("demo", "apps")
+    manual = (PROJECT / "docs/create-database.md").read_text().replace("shop", "apps").replace("sales", "shop")
     for command in re.findall(r"^    (tiphys .*)", manual, re.MULTILINE):
-        _, run = parse_command(command.replace(" -p", " -n tiphys -p", 1))
+        _, run = parse_command(command.replace("-n orders", "-n tiphys"))
         done = platform.succeeds(run.runbook, **run.parameters)
         print(done.outputs.get("summary"), done.next, flush=True)
         assert platform.kube.secret("apps-shop-db")["password"] not in f"{platform.logs(done)} {done.workflow}"

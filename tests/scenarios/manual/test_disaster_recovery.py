@@ -21,7 +21,8 @@ pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800), pytest.mark.usefixtur
 
 
 def commands_of(page):
-    return re.findall(r"```sh\n(.*?)```", (PROJECT / "docs" / page).read_text(), re.DOTALL)
+    text = (PROJECT / "docs" / page).read_text().replace("orders", "tiphys").replace("shop", "demo")
+    return re.findall(r"```sh\n(.*?)```", text, re.DOTALL)
 
 
 def run_script(platform, folder, script):
@@ -71,5 +72,5 @@ def test_mirror_on_the_local_platform(tmp_path):
         platform.succeeds("deploy-cluster", cluster="demo", servers=1, routers=0, mycnf=UNSYNCED)
         backup = platform.succeeds("backup", cluster="demo").outputs["backup"]
         assert backup in run_script(platform, tmp_path, local)
-        run_script(platform, tmp_path, pull.replace("site-a", "offsite").replace("orders", "tiphys"))
+        run_script(platform, tmp_path, pull.replace("site-a", "offsite"))
         assert backup in platform.tiphys("backups", "list", "--from-namespace=tiphys").stdout

@@ -26,7 +26,7 @@ def test_manual_with_a_failover_and_an_outage(platform, tmp_path, request):
     platform.succeeds("deploy-cluster", cluster="new", routers=1, binlogs="on", mycnf=UNSYNCED)
     request.addfinalizer(lambda: kube.delete("innodbclusters", "new"))
     root = root_credentials(kube, kube.cluster("new"))
-    manual = (PROJECT / "docs/migrate-in.md").read_text().replace("demo", "new")
+    manual = (PROJECT / "docs/migrate-in.md").read_text().replace("-n orders -p cluster=shop", "-p cluster=new")
     *commands, last = re.findall(r"^    (tiphys submit .*) --wait", manual, re.MULTILINE)
 
     def group():

@@ -154,6 +154,7 @@ def test_events_survive_a_failover_at_the_end_of_a_reopening(new_sites):
 def test_commands_of_the_manual(platform, request):
     standby_id = ""
     planned = (PROJECT / "docs/standby.md").read_text().partition("## If the source is lost")[0]
+    planned = planned.replace(" -n orders", "").replace("shop2", "west").replace("shop", "east")
     east, west = Site(platform, "east"), Site(platform, "west")
     for command in re.findall(r"^tiphys (.*)", planned, re.MULTILINE):
         if "demote-cluster" not in command:

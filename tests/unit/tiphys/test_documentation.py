@@ -15,7 +15,7 @@ import yaml
 from tests.help import PROJECT
 from tests.help.workflows.rendered_templates import built
 from tiphys.cli import cli
-from tiphys.documentation import runbooks_page, settings_page
+from tiphys.documentation import runbook_page, runbooks_page, settings_page
 from tiphys.install import upstream
 
 FOLDERS = (
@@ -56,15 +56,12 @@ def test_parameters_and_outputs_are_listed_under_their_template() -> None:
         "parameters": [{"name": "inner"}, {"name": "v", "globalName": "verdict", "description": "PASS or FAIL."}]
     }
     earlier = {"parameters": [{"name": "v", "globalName": "verdict", "description": "Of an earlier step."}]}
-    page = runbooks_page(
-        [
-            template("zebra", templates=[]),
-            template(
-                "drill", arguments={"parameters": parameters}, templates=[{"outputs": earlier}, {"outputs": outputs}]
-            ),
-        ]
+    drill = template(
+        "drill", arguments={"parameters": parameters}, templates=[{"outputs": earlier}, {"outputs": outputs}]
     )
-    assert page.index("## drill") < page.index("## zebra")
+    index = runbooks_page([template("zebra", templates=[]), drill])
+    assert index.index("## drill") < index.index("(runbooks/drill.md)") < index.index("## zebra")
+    page = runbook_page(drill)
     assert "Does drill." in page
     assert "| `cluster` | **required** | Which \\| one. |" in page
     assert "| `mood` | `calm` | How. One of `calm`, `wild`. |" in page
@@ -73,7 +70,7 @@ def test_parameters_and_outputs_are_listed_under_their_template() -> None:
     assert "earlier step" not in page, "the last step that writes an output provides its description"
     assert "| `backup` | `latest` | Which backup. Required in webhook calls. |" in page
     assert "inner" not in page
-    assert "## Schedules" not in page
+    assert "## Schedules" not in index
 
 
 def test_cron_workflow_is_listed_with_its_schedule() -> None:
@@ -88,13 +85,13 @@ def test_cron_workflow_is_listed_with_its_schedule() -> None:
 def test_full_description_replaces_the_short_description() -> None:
     drill = template("drill", templates=[])
     drill["metadata"]["annotations"]["tiphys.dev/about"] = "Does it.\n\nAnd more.\n"
-    page = runbooks_page([drill])
+    page = runbook_page(drill)
     assert "Does it.\n\nAnd more.\n" in page
     assert "Does drill." not in page
 
 
 def test_every_log_event_is_listed_with_its_level() -> None:
-    assert "| `step-failed` | error | " in runbooks_page([])
+    assert "| `step-failed` | error | " in (PROJECT / "docs/log-events.md").read_text()
 
 
 def test_settings_are_listed_with_their_installed_value() -> None:
@@ -220,6 +217,30 @@ def test_examples_pass_valid_parameters_to_their_runbook(page: Path) -> None:
         required = {name for name, parameter in known.items() if "value" not in parameter}
         assert required <= given.keys() <= known.keys(), words
         assert all(value in known[name].get("enum", [value]) for name, value in given.items()), words
+
+
+ON_THE_LOCAL_PLATFORM = {"quickstart.md", "local-platform.md"}
+WITHOUT_NAMESPACE = re.compile(r"kubectl (cordon|drain|apply -k)|-n argo")
+
+
+def test_examples_for_a_real_cluster_use_the_same_namespace_and_cluster():
+    wrong = []
+    for page in [PROJECT / "README.md", *(PROJECT / "docs").glob("*.md")]:
+        text = re.sub(r"## Try it locally.*?\n## ", "", page.read_text().replace("\\\n", " "), flags=re.DOTALL)
+        if page.name in ON_THE_LOCAL_PLATFORM or text.startswith("<!-- Rendered"):
+            continue
+        for command in re.findall(r"^ *(?:\$ )?((?:tiphys|kubectl|helm) .+)", text, re.MULTILINE):
+            clusters = re.findall(r"(?:cluster=|innodbcluster |-c (?!mysql|'))([\w-]+)", command)
+            has_namespace = "-n orders" in command or WITHOUT_NAMESPACE.search(command)
+            if not has_namespace or set(clusters) - {"shop", "shop2", "copy"}:
+                wrong.append((page.name, command))
+    assert wrong == []
+
+
+def test_files_that_the_architecture_names_exist():
+    text = (PROJECT / "docs/architecture.md").read_text()
+    paths = re.findall(r"`((?:steps|tiphys|workflows|sensors|eventsources|tests)/[a-z_/.-]+)`", text)
+    assert paths and [path for path in paths if not (PROJECT / path).exists()] == []
 
 
 def test_messages_quoted_in_troubleshooting_exist_in_the_source() -> None:

@@ -141,12 +141,12 @@ spec:
       outputs:
         parameters:
           - name: go
-            description: Whether the rebuild continues. False for a dry run.
+            description: Whether the run continues. False for a dry run.
             valueFrom:
               default: ''
               path: /tmp/outputs/go
           - name: needs-approval
-            description: Whether the rebuild requires approval because this is a production cluster.
+            description: Whether the run waits for approval.
             valueFrom:
               default: ''
               path: /tmp/outputs/needs-approval

@@ -24,7 +24,7 @@ from steps.runbooks.rebuild_member.plan import (
 )
 from steps.runbooks.rebuild_member.result import stale_rows
 from tests.help.local.statefulsets import CLAIMS, names, stateful
-from tiphys.documentation import runbooks_page
+from tiphys.documentation import runbook_page
 from tiphys.local.controllers import statefulset
 from workflows import rebuild_member
 
@@ -158,7 +158,7 @@ def test_runbook_is_listed_for_users_but_no_event_can_start_it() -> None:
     template = rebuild_member.build().to_dict()
     assert "rebuild-member" in MANUAL_ONLY and not MANUAL_ONLY & {runbook.name for runbook in triggerable()}
     assert INTERNAL_LABEL not in template["metadata"]["labels"]
-    assert "cannot start this runbook" in runbooks_page([template])
+    assert "cannot start this runbook" in runbook_page(template)
     parameters = [each["name"] for each in template["spec"]["arguments"]["parameters"]]
     assert parameters == ["cluster", "member", "accept", "dry-run", "timeout-seconds"]
 
