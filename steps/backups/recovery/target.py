@@ -3,34 +3,46 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
-from steps.backups.binlogs.archive.documents import DamagedArchive
-from steps.backups.binlogs.archive.history_choice import NothingToReplay, check_unambiguous
+from steps.backups.binlogs.archive.documents import DamagedArchive, Piece, iso
+from steps.backups.binlogs.archive.history_choice import NothingToReplay, check_unambiguous, choose_history
 from steps.backups.binlogs.archive.incomplete import lenient_archives_of
 from steps.backups.binlogs.archive.installations import recovery_sources
-from steps.backups.binlogs.archive.layout import Archive
-from steps.backups.binlogs.recovery_plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, plan_recovery
+from steps.backups.binlogs.archive.layout import Archive, Extent
+from steps.backups.binlogs.archive.spans import gtids_of
+from steps.backups.binlogs.recovery_plan import (
+    Commit,
+    NotArchivedYet,
+    RecoveryPlan,
+    RecoveryTarget,
+    commits_of,
+    plan_recovery,
+    stored_pieces,
+)
 from steps.backups.binlogs.values import parse_gtid, parse_gtids, parse_moment
 from steps.backups.catalog.foreign_dumps import is_foreign
 from steps.backups.catalog.listing import Backup, Catalog, find_backup, read_catalog
 from steps.backups.catalog.missing_files import from_first_intact, has_all_files
 from steps.backups.encryption import Keyring
 from steps.backups.mirror.location import Location
-from steps.backups.recovery.last_reachable import last_reachable_advice
 from steps.backups.recovery.partial_backups import log_choice
 from steps.backups.recovery.source_cluster import check_not_forked, find_source, warn_if_stale
+from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
+from steps.core.advice import Risk, offer
 from steps.core.declare import TargetOptions, option, option_field
-from steps.core.errors import BadParameters, StepError
+from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import poll
+from steps.core.submission import submit
 
 MOMENT = Text("a time such as 2026-12-18T10:00:00+09:00, or latest", "A-Za-z0-9:.,+/_=@() -", 100)
 GTIDS = Text("a GTID such as UUID:42", "A-Za-z0-9_:, -", 4000, form="gtids")
@@ -54,6 +66,8 @@ _before_gtid = option(
 _skip_gtid = option(
     "--skip-gtid", type=GTIDS, help="Replay the binlog archive without these transactions (a GTID set)."
 )
+
+_REPLACED = ("backup", "from-cluster", "until")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -238,3 +252,47 @@ class _Search:
         archives = lenient_archives_of(self.bucket, self.backups[0].namespace, self.backups[0].cluster)
         archives = [item for item in archives if not item.history.is_of_cluster(self.recreated)]
         return [item for item in archives if item.history.name not in self.foreign_histories]
+
+
+def last_reachable_advice(
+    bucket: Bucket,
+    backups: Sequence[Backup],
+    archives: Sequence[Archive],
+    keyring: Keyring | None,
+    parameters: Mapping[str, str],
+    namespace: str = "",
+) -> str:
+    """Offer the run that restores a backup and as much of the archive as possible, and return it as a message.
+
+    Args:
+        backups: The candidates, newest first. The first one must have all of its files. It determines the last point,
+            because a replay on an older one would stop at the same missing object or earlier.
+        parameters: The parameters of the restore that failed.
+    """
+    backup = backups[0]
+    kept = {name: value for name, value in parameters.items() if name not in _REPLACED} | {"backup": backup.name}
+    point = f"the backup from {iso(backup.data_time)}"
+    # If the archive has nothing that can be replayed on the backup, the backup itself is the last point.
+    with suppress(DamagedArchive, Refused):
+        extent = choose_history(archives, [backup], None, GtidSet())
+        if commit := _last_commit(extent, gtids_of(backup), keyring):
+            best = plan_recovery(bucket, backups, RecoveryTarget(until_gtid=commit.gtid), keyring, archives).backup
+            if best != backup and has_all_files(bucket, best.name):
+                kept["backup"] = best.name
+            point, kept["until-gtid"] = iso(commit.time), str(commit.gtid)
+    reason = f"The last point that can be reached is {point}. The restored data lacks all later writes."
+    offer(run := submit("restore", reason, Risk.DATA_LOSS, **kept))
+    return f"{reason} To restore it, run: {run.command(namespace)}"
+
+
+def _last_commit(extent: Extent, in_backup: GtidSet, keyring: Keyring | None) -> Commit | None:
+    """Return the last transaction after a backup that no missing object or gap precedes."""
+    numbers = range(extent.find(lambda piece: not in_backup.contains(piece.known)), extent.last.number + 1)
+    reached = in_backup
+    last: Piece | None = None
+    with suppress(DamagedArchive), closing(stored_pieces(extent.archive, numbers, extent.last.known)) as pieces:
+        for piece, is_stored in pieces:
+            if not (is_stored and reached.contains(piece.before)):
+                break
+            reached, last = reached | piece.gtids, piece
+    return list(commits_of(extent.archive, last, keyring))[-1] if last else None

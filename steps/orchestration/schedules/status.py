@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import click
 
@@ -18,7 +18,7 @@ from steps.clients.kube.pods import name_of
 from steps.cluster.health.finding import WARNING, Finding, unknown
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL, GAME_DAY_LABEL
-from steps.cluster.model.policy.backup_schedule import schedule_of
+from steps.cluster.model.policy.backup_schedule import BackupSchedule, schedule_of
 from steps.cluster.model.policy.declaration import DOMAIN, JOIN_GUARD
 from steps.cluster.model.policy.declared import CONFIG_MAP
 from steps.cluster.model.resource import Cluster
@@ -27,9 +27,9 @@ from steps.core.errors import BadParameters
 from steps.core.parameters import describe
 from steps.core.registry import steps_of
 from steps.core.text import sentence
+from steps.core.timestamps import require_time
 from steps.orchestration.schedules import start
 from steps.orchestration.schedules.idle import SCHEDULE
-from steps.orchestration.schedules.missed import missed_run
 
 CHECK = "schedules"
 REAP = "reap"
@@ -51,6 +51,9 @@ _TEMPLATES = {DOMAIN + name: name for name in start.FIXED_PARAMETERS if name != 
 _TEMPLATES[start.WEEKLY_BACKUP] = start.BACKUP
 _ERROR_CONDITIONS = ("SubmissionError", "SpecError")
 """The conditions of a CronWorkflow whose runs Argo cannot create (``cron_workflow_types.go``)."""
+
+GRACE = timedelta(hours=1)
+"""It exceeds the 30 minutes for which an idle schedule-binlogs skips its runs."""
 
 
 @dataclass(frozen=True)
@@ -135,3 +138,30 @@ def check_schedules(kube: Kube, cluster: Cluster) -> list[Finding]:
         return judge_schedules(cluster, kube.all("cronworkflows"), problems)
     except Forbidden as error:
         return [unknown(CHECK, str(error), "apply the Tiphys roles again")]
+
+
+def missed_run(schedule: Object, now: datetime) -> str:
+    """Describe any missed run or invalid schedule. Argo only logs the latter (workflow/cron/controller.go)."""
+    spec, status = schedule["spec"], schedule.get("status") or {}
+    has_own_condition = spec.get("when") and schedule["metadata"]["name"] != SCHEDULE
+    since = _last_run_or_change(schedule)
+    if has_own_condition or status.get("active") or since is None:
+        return ""
+    for expression in spec.get("schedules") or []:
+        if "@every" in expression:
+            continue
+        zone = f"TZ={spec['timezone']} " if spec.get("timezone") else ""
+        try:
+            due = BackupSchedule._parse_any(zone + expression).latest(now - GRACE)
+        except ValueError:
+            return f"has the invalid schedule {zone + expression!r}"
+        if since < due:
+            return f"did not run at {due:%Y-%m-%d %H:%M} UTC (Argo was down, or it rejects {expression!r})"
+    return ""
+
+
+def _last_run_or_change(schedule: Object) -> datetime | None:
+    metadata = schedule["metadata"]
+    times = [metadata.get("creationTimestamp"), (schedule.get("status") or {}).get("lastScheduledTime")]
+    times += [each.get("time") for each in metadata.get("managedFields") or [] if "f:spec" in each.get("fieldsV1", {})]
+    return max(map(require_time, filter(None, times)), default=None)

@@ -14,7 +14,7 @@ from steps.backups.binlogs.lineage import HistoryForked
 from steps.backups.binlogs.members import MemberLog, read_logs
 from steps.backups.encryption import Keyring
 from steps.clients.kube.kubectl import kubectl
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
@@ -23,7 +23,7 @@ from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.policy.declared import may_be_on
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.cluster_set import read_cluster_set
-from steps.cluster.state.operator.accounts import account_for
+from steps.cluster.state.operator.accounts import ARCHIVER, account_for
 from steps.cluster.state.restores.state import read_restores
 from steps.cluster.state.topology import server_addresses
 from steps.core.declare import option, parameter, step, target_options
@@ -31,7 +31,6 @@ from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.polling import now
 from steps.core.termination import stop_on_sigterm
-from steps.runbooks.archive_binlogs.account import create_account
 from steps.runbooks.archive_binlogs.archiver import Archiver
 from steps.runbooks.archive_binlogs.bundler import bundling
 from steps.runbooks.archive_binlogs.history import end_history, history_of, open_history
@@ -39,6 +38,8 @@ from steps.runbooks.archive_binlogs.monitor import Monitor
 
 SETUP_RETRY_SECONDS = 2.0
 ROTATION_CHECK_SECONDS = 10.0
+
+USER = ARCHIVER
 
 
 @dataclass(frozen=True)
@@ -184,3 +185,18 @@ def _can_log_in(member: MemberLog, account: Credentials) -> bool:
         return bool(read_logs({member.pod: member.address}, account))
     except StepError:
         return False
+
+
+def create_account(primary: Connection, account: Credentials) -> None:
+    """Create the account, or reset its password and privileges."""
+    user, password = account.user, account.password
+    query(primary, "CREATE USER IF NOT EXISTS %s IDENTIFIED BY RANDOM PASSWORD", [user])
+    query(primary, "GRANT REPLICATION SLAVE ON *.* TO %s", [user])
+    for table in ("replication_group_members", "replication_group_member_stats"):
+        query(primary, f"GRANT SELECT ON performance_schema.{table} TO %s", [user])
+    query(
+        primary,
+        "ALTER USER %s IDENTIFIED BY %s PASSWORD EXPIRE NEVER PASSWORD HISTORY 0 PASSWORD REUSE INTERVAL 0 DAY",
+        [user, password],
+    )
+    log("account-created", account=user)

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import hashlib
 import math
+import re
 import time
+from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 
 import click
 
@@ -18,10 +21,10 @@ from steps.clients.kube.workflows import suspended_nodes
 from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster.health.finding import CRITICAL
 from steps.cluster.model import client
-from steps.cluster.model.policy.auto_repair import AUTO_REPAIR, REPAIR, RESIZE, RepairPolicy
+from steps.cluster.model.policy.auto_repair import AUTO_REPAIR, PURGE, REPAIR, RESIZE, RepairPolicy
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.state.facts.outage import OVERDUE_MINUTES
-from steps.core.advice import Advice, manual, offer_only
+from steps.core.advice import Advice, Risk, manual, offer_only
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -33,11 +36,12 @@ from steps.orchestration.notify.message import one_line
 from steps.orchestration.notify.run import Run
 from steps.orchestration.records import read_record, write_record
 from steps.orchestration.schedules.start import create_run
-from steps.runbooks.auto_repair.history import History
 
 CHECK_SECONDS = 10
 SETTLE_SECONDS = 60
 """Time after a cure before a person is asked to act. The Routers need a moment to follow."""
+
+RUNS_PER_HOUR = 3
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -170,3 +174,45 @@ def auto_repair(options: AutoRepairOptions) -> AutoRepairOutputs:
 def start_auto_repair(options: TargetOptions) -> None:
     """Start auto-repair for a cluster, unless it is running. The account of an incident report cannot create runs."""
     start_unless_running(client.connect(options.namespace), options.cluster)
+
+
+@dataclass
+class History:
+    """It is stored before a cure starts, so that a killed step cannot exceed the limits.
+
+    Attributes:
+        started: Unix times of the latest cures.
+        tried: The run of each cure since the cluster was last free of incidents, by `_key`.
+        unreported: The name and reason of the run whose result has yet to be read, or nothing.
+    """
+
+    started: list[float] = field(default_factory=list)
+    tried: dict[str, str] = field(default_factory=dict)
+    unreported: list[str] = field(default_factory=list)
+
+    def choose(self, advice: Sequence[Advice], policy: RepairPolicy) -> Advice:
+        """Return the first entry, unless that is a purge that has already freed all that the policy allows."""
+        is_purged = [each.runbook for each in advice[:2]] == [PURGE, RESIZE] and _key(advice[0], policy) in self.tried
+        return advice[1] if is_purged and RESIZE in policy.runbooks else advice[0]
+
+    def refusal(self, entry: Advice, policy: RepairPolicy, now: float) -> str:
+        if entry.manual:
+            return "the next step needs a person"
+        if entry.risk is not Risk.NONE:
+            return f"the next step, {entry.runbook}, has the risk {entry.risk}"
+        if run := self.tried.get(_key(entry, policy)):
+            return f"{run} did not help, so it is not repeated"
+        if sum(now - each < 3600 for each in self.started) >= RUNS_PER_HOUR:
+            return f"it has reached its limit of {RUNS_PER_HOUR} runs in an hour"
+        return ""
+
+    def add(self, entry: Advice, policy: RepairPolicy, run: str, now: float) -> None:
+        self.started = [*self.started, now][-RUNS_PER_HOUR:]
+        self.tried[_key(entry, policy)] = run
+        self.unreported = [run, entry.reason]
+
+
+def _key(entry: Advice, policy: RepairPolicy) -> str:
+    """Identify a cure. A repair with other actions, or a purge or resize with a new limit, is not a repetition."""
+    details = {REPAIR: re.sub(r"\d+", "", entry.reason), PURGE: policy.keep_seconds, RESIZE: policy.max_storage}
+    return hashlib.sha256(f"{entry.runbook} {details.get(entry.runbook)}".encode()).hexdigest()[:12]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+from dataclasses import replace
 
 from steps.backups.mirror.checks import check_mirrors
 from steps.backups.status.backups import BackupStatus, backup_status, read_backups
@@ -18,19 +19,20 @@ from steps.cluster.model.labels import CREATED_BY_ANNOTATION, SCRATCH_LABEL
 from steps.cluster.model.policy.declared import Declarations, read_declarations
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.old_volumes import clusters_with_claims
+from steps.cluster.state.facts.values import Note
 from steps.core import polling
 from steps.core.declare import option, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
+from steps.core.runbook import effect_of, lock_owner
 from steps.orchestration.auto_repair.start import start_after_check
 from steps.orchestration.diagnosis.deleted import deleted_cluster
 from steps.orchestration.incidents.new_primary import notice_new_primary
 from steps.orchestration.inspection import triggers
-from steps.orchestration.inspection.examine import examine
+from steps.orchestration.inspection.examine import CheckedCluster, examine
 from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, log_finding, log_findings, write_reports
 from steps.orchestration.schedules.mirrors import with_mirror
-from steps.runbooks.check_all_clusters.planned_restart import allow_for_planned_restart
 
 
 @step("check-all-clusters")
@@ -107,3 +109,33 @@ def _is_unfinished(kube: Kube, cluster: Cluster) -> bool:
         return False
     log("cluster-skipped", cluster=cluster.name, why=f"{name} is creating it")
     return True
+
+
+def allow_for_planned_restart(checked: CheckedCluster) -> CheckedCluster:
+    """Make one missing member a warning if the run that holds the cluster lock stops servers.
+
+    That run reports its own failure if the member does not return. `check-cluster` keeps the finding critical, because
+    its caller may be about to stop another member.
+    """
+    facts = checked.inspection.facts
+    missing = facts.topology.expected - facts.topology.online
+    locks = [each for each in checked.inspection.placement.notes if _explains_missing_member(each)]
+    if missing != 1 or facts.stuck_alone or not locks:
+        return checked
+    return replace(checked, findings=[_as_planned(each, locks[0].workflow) for each in checked.findings])
+
+
+def _explains_missing_member(lock: Note) -> bool:
+    runbook = lock_owner(lock.what)
+    if lock.over or runbook is None:
+        return False
+    # A rebuild replaces a member that has usually failed, and that incident lasts until the member is ONLINE.
+    is_rebuild = "data" in runbook.changes
+    return effect_of(lock.what).stops_servers and not is_rebuild
+
+
+def _as_planned(finding: Finding, run: str) -> Finding:
+    if finding.check != "members" or finding.severity != CRITICAL:
+        return finding
+    seen = f"{finding.seen}; the run {run} is changing the cluster"
+    return Finding("members", WARNING, seen, finding.means, f"wait for the run {run} to end", waits=True)

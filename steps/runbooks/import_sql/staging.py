@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, closing
 
-from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
+from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS, MAX_BYTES, MIN_BYTES, split_definition
 from steps.backups.loading.objects import VIEW_SQL_MODE
 from steps.backups.loading.rows import Target
 from steps.backups.swap.displaced_tables import with_schema_name
 from steps.backups.swap.staging import TemporaryNames
-from steps.clients.mysql.connection import Connection, query, quoted
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
 from steps.clients.mysql.tokens import Name
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import Restore
-from steps.runbooks.import_sql.indexes import RemovedIndexes
+from steps.core.log import log
 from steps.runbooks.import_sql.reading.model import Action, Create, Drop, Rows, Survey
 from steps.runbooks.import_sql.rows import RowLoader
 from steps.runbooks.import_sql.staged_objects import save_definitions
@@ -100,3 +100,44 @@ def _view_sql(target: Target, view: Action) -> str:
         f"SET NAMES utf8mb4;\n{collation}SET sql_mode = '{modes}';\nCREATE {definition[len('CREATE') :].strip()}\n;\n"
         f"SET NAMES utf8mb4;\nSET sql_mode = '{VIEW_SQL_MODE}';\n"
     )
+
+
+class RemovedIndexes:
+    """The indexes that are removed from large staged tables, because a sorted build is faster.
+
+    Call `add_back` before any other DDL, and after the last rows.
+
+    Args:
+        row_bytes: The size of the INSERT statements for each table.
+    """
+
+    def __init__(self, connection: Connection, staging: Mapping[str, str], row_bytes: Mapping[Name, int]) -> None:
+        self._connection, self._staging = connection, staging
+        self._large = {name for name, size in row_bytes.items() if MIN_BYTES <= size <= MAX_BYTES}
+        self.pending: list[str] = []
+
+    def remove(self, name: Name) -> None:
+        """Remove a table's indexes, if it is large and this is the first call for it."""
+        import mysql.connector
+
+        if name not in self._large:
+            return
+        self._large.remove(name)
+        table = Name(self._staging[name.schema], name.table).sql
+        parts = split_definition(str(query(self._connection, f"SHOW CREATE TABLE {table}")[0][1]))
+        drops = [*(f"DROP FOREIGN KEY {key}" for key in parts.foreign), *(f"DROP KEY {key}" for key in parts.keys)]
+        if not drops:
+            return
+        try:
+            query(self._connection, f"ALTER TABLE {table} {', '.join(drops)}")
+        except mysql.connector.Error as error:
+            if refuses_statement(error):
+                return  # A foreign key of another table needs one of the indexes.
+            raise
+        for definitions in filter(None, (parts.keys, parts.foreign)):
+            self.pending.append(f"ALTER TABLE {table} ADD {', ADD '.join(definitions.values())}")
+        log("indexes-deferred", table=str(name), indexes=len(parts.keys))
+
+    def add_back(self) -> None:
+        while self.pending:
+            query(self._connection, self.pending.pop(0))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -11,7 +12,8 @@ from pathlib import Path
 
 import click
 
-from steps.cluster.health.finding import OK, unknown
+from steps.cluster.health.finding import CRITICAL, OK, Finding, unknown
+from steps.cluster.health.stalls import findings, routers
 from steps.cluster.health.stalls.screen import screen
 from steps.cluster.model import client
 from steps.cluster.model.policy.auto_repair import RepairPolicy
@@ -25,6 +27,7 @@ from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import NAMESPACE_NAME, Text
 from steps.core.parameters.spelling import duration_seconds
+from steps.core.text import sentence
 from steps.orchestration.diagnosis.diagnose import Diagnosis
 from steps.runbooks.incident_report import present, report
 from steps.runbooks.incident_report.cause import Cause, diagnose
@@ -32,12 +35,17 @@ from steps.runbooks.incident_report.collect import OPERATOR, Collector
 from steps.runbooks.incident_report.evidence import Evidence
 from steps.runbooks.incident_report.redact import Redactor, inline_secrets
 from steps.runbooks.incident_report.signs import Kind
-from steps.runbooks.incident_report.stalls import with_stall
 
 HTML, JSON, ARCHIVE = "report.html", "report.json", "report.tar.gz"
 PERIOD = Text("a duration such as 30m or 12h", "0-9smhd", 12, first="1-9", last="smhd", form="duration")
 LONGEST_PERIOD = timedelta(days=365)
 REASON_LENGTH = 1024
+
+_KINDS = {
+    **dict.fromkeys(findings.STALLS, Kind.STALLED),
+    routers.FULL: Kind.ROUTER_FULL,
+    routers.BLOCKED: Kind.HOST_BLOCKED,
+}
 
 
 @dataclass(frozen=True)
@@ -145,3 +153,14 @@ def _diagnose(evidence: Evidence) -> Cause:
     except Exception as error:
         # Write the report even if the analysis fails, because the evidence may be gone by the next run.
         return Cause(Kind.UNKNOWN, proof=(f"The analysis failed, which is a bug in Tiphys: {error!r}",))
+
+
+def with_stall(cause: Cause, diagnosed: Sequence[Finding]) -> Cause:
+    """Prefer a present stall to a failure that is over, and to the shortage of connections that it may have caused."""
+    stalls = [each for each in diagnosed if each.check in _KINDS and each.severity == CRITICAL]
+    if cause.kind is Kind.NONE:
+        stalls += [each for each in diagnosed if each.check == findings.LOCK_WAITS and each not in stalls]
+    if not stalls or not (cause.is_over or cause.kind is Kind.CONNECTIONS_FULL):
+        return cause
+    earlier = cause.earlier if cause.kind is Kind.NONE else (cause, *cause.earlier)
+    return Cause(_KINDS[stalls[0].check], proof=tuple(sentence(each.seen) for each in stalls), earlier=earlier)

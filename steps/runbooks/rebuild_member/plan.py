@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet, describe_gtids
 from steps.cluster.model.options import accepted_findings
 from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.cluster.state.divergence import MemberComparison
@@ -23,9 +23,6 @@ ERRANT, DIVERGENCE, UNREACHABLE = "errant-transactions", "divergence", "unreacha
 NEWER_DATA = "newer-data"
 ACCEPTABLE = (ERRANT, DIVERGENCE, UNREACHABLE, NEWER_DATA)
 """Valid values of the `accept` parameter. Each one permits losing data that the group lacks."""
-
-SHOWN_CHARACTERS = 300
-"""Maximum length of a GTID set in a message."""
 
 
 @dataclass(frozen=True)
@@ -160,12 +157,6 @@ def scope(facts: Facts) -> list[str]:
     kinds = [*losses(facts), *([NEWER_DATA] if facts.may_lose_newer_data else [])]
     stops = [f"the removal of {pod} from the group" for pod in facts.unsound]
     return [f"the deletion of {facts.claim}", *stops, *(f"the loss accept={kind} on {facts.pod}" for kind in kinds)]
-
-
-def describe_gtids(gtids: GtidSet) -> str:
-    text = str(gtids)
-    shown = text if len(text) <= SHOWN_CHARACTERS else f"{text[:SHOWN_CHARACTERS]}..."
-    return f"{counted_or_no(len(gtids), 'transaction')} ({shown})"
 
 
 def describe_plan(facts: Facts, *, dry_run: bool) -> str:

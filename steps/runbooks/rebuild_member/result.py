@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable, Sequence
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.gtid import describe_gtids
 from steps.clients.mysql.held_gtids import held_gtids
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator.registered import INSTANCES_SQL
@@ -24,7 +25,7 @@ from steps.core.errors import StepError, Temporary, VerdictFail
 from steps.core.polling import now, poll
 from steps.runbooks.rebuild_member import volume
 from steps.runbooks.rebuild_member.clone import Clone
-from steps.runbooks.rebuild_member.plan import NAME, describe_gtids
+from steps.runbooks.rebuild_member.plan import NAME
 from steps.runbooks.rebuild_member.survey import missing_on
 
 LOOK_SECONDS = 1.0

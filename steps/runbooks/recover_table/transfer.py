@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import hashlib
+import os
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
+from steps.backups.binlogs.impact.counters import highest_ids
 from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.comparison.checksums import checksum_again, checksum_snapshot
 from steps.backups.comparison.inventory import read_inventory
@@ -14,11 +16,16 @@ from steps.backups.dump_format.metadata import RestorePlan, read_plan
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import FolderSource, Source
+from steps.backups.encryption import Keyring
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import RestoreOutputs, restore_from
 from steps.backups.scratch.dump import RunDump
 from steps.backups.scratch.folder_bucket import FolderBucket
+from steps.backups.swap import children as swap_children
+from steps.backups.swap.catalog import FOREIGN_KEY, Attached, read_catalog
+from steps.backups.swap.constraints import raise_counter
+from steps.backups.swap.displaced_tables import read_displaced, save_moves
 from steps.backups.swap.replace import Hooks
 from steps.backups.swap.staging import TemporaryNames, relocated_plan
 from steps.clients.mysql.connection import Connection, query
@@ -26,14 +33,19 @@ from steps.clients.mysql.tokens import Name
 from steps.clients.s3.refusals import optional_write
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.cluster.state.restores.state import Restore
-from steps.core.errors import StepError
+from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.rate_limit import RateLimiter
 from steps.core.text import join_names
-from steps.runbooks.recover_table.before_swap import prepare_child_keys, raise_counters
+from steps.runbooks.recover_table.plan import folds_case
 from steps.runbooks.recover_table.request import NAME, Request
 
 PARALLEL = 4
+
+_COUNTER_TYPE = (
+    "SELECT column_type FROM information_schema.columns"
+    " WHERE table_schema = %s AND table_name = %s AND extra LIKE '%auto_increment%'"
+)
 
 
 class _LocalDump(RunDump):
@@ -162,3 +174,59 @@ class Transfer:
                 f"server.{reasons} Make sure that no client writes to the copy, and run recover-table again."
             )
         log("copy-checked", tables=len(tables), rows=sum(item.rows for item in expected))
+
+
+def raise_counters(live: Target, state: Restore, request: Request, plan: RecoveryPlan, backup: RestorePlan) -> None:
+    """Set each staged table's AUTO_INCREMENT counter above the table's highest ID in the binlog archive.
+
+    Dropping a table loses its counter. IDs from after the recovery target count too, so that they are not reused.
+    """
+    names = TemporaryNames(state)
+    with live.session() as connection:
+        signed = {
+            table: "unsigned" not in str(column_type)
+            for table in request.tables
+            for (column_type,) in query(connection, _COUNTER_TYPE, names.staged(table))
+        }
+        if signed:
+            for table, value in highest_ids(plan, Keyring.read(os.environ), backup, signed, folds_case(backup)).items():
+                raise_counter(connection, table, names.staged(table), value + 1)
+
+
+def prepare_child_keys(live: Target, state: Restore, request: Request, missing: MissingObjects) -> None:
+    """Check that the foreign keys of live child tables are compatible with the staged tables.
+
+    Some foreign keys existed at the recovery target but were later dropped along with their parent table. Record those
+    keys too, so that they are recreated when the recovered tables are swapped in.
+
+    Raises:
+        Refused: An existing foreign key is incompatible with the recovered table.
+    """
+    names = TemporaryNames(state)
+    with live.session() as connection:
+        existing = swap_children.read_child_keys(connection, request.tables)
+        for item in existing:
+            if problem := swap_children.rehearse(connection, item, names):
+                raise Refused(
+                    f"The foreign key {item} does not fit the recovered table: {problem}. Add the child table "
+                    "to `tables`, or recover without `replace`."
+                )
+        catalog = read_catalog(connection, {*names.schemas, *(item.child[0] for item in request.child_keys)})
+        used = {item.identity for item in catalog.attached}
+        linked = {(child, key.parent, tuple(map(str.lower, key.columns))) for child, key in existing}
+        lost = []
+        for item in request.child_keys:
+            child, key = item
+            if (
+                key.parent in catalog.tables
+                or child not in catalog.tables
+                or (child, key.parent, key.columns) in linked
+            ):
+                continue
+            taken = Attached(child, FOREIGN_KEY, key.name).identity in used
+            if problem := "another key has its name" if taken else swap_children.rehearse(connection, item, names):
+                missing.add(FOREIGN_KEY, str(item), problem)
+            else:
+                lost.append(item.move(connection, swap_children.LOST))
+        others = [move for move in read_displaced(connection, state).moves if move.kind != swap_children.LOST]
+        save_moves(connection, state, [*others, *lost])

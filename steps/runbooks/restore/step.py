@@ -27,21 +27,27 @@ from steps.backups.loading.time_zone import apply_time_zone, deferred_time_zone
 from steps.backups.loading.unlogged import IsAlone, never_alone
 from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, unfinished_backup
 from steps.backups.recovery.run import begun_backup, recover
+from steps.backups.recovery.source_cluster import find_source
+from steps.backups.recovery.uncertain_accounts import LiveValue
 from steps.backups.restoring.cloning import LoneServer, grow
 from steps.backups.restoring.load import RestoreOutputs, restore_from
 from steps.backups.restoring.primary import find_primary, on_primary
 from steps.backups.restoring.stored_request import ANNOTATION, CHOSEN
 from steps.backups.restoring.stranded_servers import clean_up_servers
+from steps.clients.mysql.connection import query
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.time_limits import short_time_limits
-from steps.cluster.model.client import CLUSTERS
+from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.cluster.model.move_record import require_no_move
 from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST
 from steps.cluster.operations.join_guard_event import update_guard_events
+from steps.cluster.state.primary import primary_session
 from steps.core.declare import option_field, step
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary
+from steps.core.log import log
 from steps.core.termination import fail_on_sigterm
 from steps.orchestration.frame.change import Plan
 from steps.runbooks.restore import request
@@ -49,9 +55,18 @@ from steps.runbooks.restore.abandon import abandon_restores, plan_abandon
 from steps.runbooks.restore.choice import BackupChoice, require_approved
 from steps.runbooks.restore.clone_backup import finish_clone
 from steps.runbooks.restore.dry_run import plan_restore
-from steps.runbooks.restore.live_source import live_settings, restrictive_settings
 from steps.runbooks.restore.next_steps import conclude
 from steps.runbooks.restore.options import BackupSelection
+
+RESTRICTIVE = {"partial_revokes": "ON", "automatic_sp_privileges": "OFF"}
+"""The values of server variables that restrict account privileges.
+
+If a statement is replayed with the opposite value, an account can end up with more privileges than on the source.
+"""
+_SET_TIME = """
+SELECT variable_value, UNIX_TIMESTAMP(set_time) FROM performance_schema.global_variables
+JOIN performance_schema.variables_info USING (variable_name) WHERE variable_name = %s
+"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -283,3 +298,38 @@ def restore(options: RestoreStepOptions) -> RestoreOutputs:
 def _summary(backup: str, text: str) -> RestoreOutputs:
     """Return the outputs of a run that restores nothing."""
     return RestoreOutputs(backup, 0, 0.0, 0.0, "", "", "", "", "", "", members_online=0, plan=text)
+
+
+def restrictive_settings(kube: Kube, plan: RecoveryPlan) -> dict[str, str]:
+    """Return the source cluster's current settings that restrict account privileges (see `RESTRICTIVE`).
+
+    Settings that were changed after the recovery target are omitted.
+    """
+    if plan.last is None:
+        return {}
+    return {
+        name: value
+        for name, (value, since) in _read(kube, plan).items()
+        if value == RESTRICTIVE[name] and since <= plan.last.time.timestamp()
+    }
+
+
+def live_settings(kube: Kube, plan: RecoveryPlan) -> dict[str, LiveValue]:
+    """Return the source's values of the `RESTRICTIVE` variables, or nothing if it is gone, recreated or unreachable."""
+    source = find_source(kube, plan.backup)
+    return _read(kube, plan) if source and source.created_at <= plan.backup.end else {}
+
+
+def _read(kube: Kube, plan: RecoveryPlan) -> dict[str, LiveValue]:
+    cluster = plan.backup.cluster
+    if plan.backup.namespace != kube.namespace:
+        return {}
+    try:
+        if (resource := kube.find_cluster(cluster)) is None:
+            return {}
+        with primary_session(kube, cluster, root_credentials(kube, resource)) as connection:
+            current = {name: query(connection, _SET_TIME, [name])[0] for name in RESTRICTIVE}
+    except StepError as error:
+        log("warning-given", message=f"Could not read the settings that {cluster} changed after the backup: {error}")
+        return {}
+    return {name: LiveValue(value, float(set_time or 0)) for name, (value, set_time) in current.items()}

@@ -10,19 +10,22 @@ from datetime import UTC, datetime
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.status.binlogs import BinlogStatus, read_binlog_status
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.health.finding import CRITICAL, OK, health
+from steps.cluster.health.standby import judge_role
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.model.standby_role import FOLLOW, role_of
+from steps.cluster.state.follower import status_of
 from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
 from steps.orchestration.schedules.idle import has_second_site, set_idle
 from steps.orchestration.schedules.start import ARCHIVE, GUARD, ScheduleProblem, select_clusters
-from steps.runbooks.schedule_binlogs.mirrors import reconcile_mirrors
+from steps.runbooks.schedule_binlogs.mirrors import Supervised, reconcile_mirrors
 from steps.runbooks.schedule_binlogs.runs import ClusterRuns, live_runs
-from steps.runbooks.schedule_binlogs.standbys import reconcile_standbys
 
 
 @dataclass(frozen=True)
@@ -140,3 +143,24 @@ def _outputs(
         forks=sum(status.has_forked(now) for status in statuses),
         clusters=len(clusters),
     )
+
+
+def reconcile_standbys(kube: Kube, now: datetime) -> Supervised:
+    result = Supervised()
+    fenced = [each for each in kube.clusters() if role_of(each).must_be_fenced and not each.is_being_deleted]
+    live = live_runs(kube) if fenced else []
+    for cluster in fenced:
+        runs, status = ClusterRuns(kube, cluster, live, now), status_of(cluster)
+        try:
+            runs.remove_silent(FOLLOW, datetime.fromtimestamp(status.written, UTC))
+            runs.ensure_running(kube.get("workflowtemplates", FOLLOW))
+        except StepError as error:
+            result.problems.append(f"The follower of {cluster.name}: {str(error).rstrip('.')}.")
+        result.started += runs.started
+        following, *others = judge_role(cluster, now.timestamp())
+        if following.severity != OK or health(others) == CRITICAL:
+            result.failing += 1
+        result.lag_seconds = max(
+            result.lag_seconds, (status.age(now.timestamp()) or 0) - role_of(cluster).delay_seconds
+        )
+    return result

@@ -19,10 +19,10 @@ from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster.state.operator.accounts import account_for
-from steps.runbooks.archive_binlogs.account import create_account
 from steps.runbooks.archive_binlogs.archiver import Archiver
 from steps.runbooks.archive_binlogs.history import end_history, history_of, open_history
 from steps.runbooks.archive_binlogs.monitor import Monitor
+from steps.runbooks.archive_binlogs.step import create_account
 from steps.runbooks.backup.step import back_up
 from tests.help.backups.server import alone, wait_for_a_free_name
 from tests.help.mysql.group import GROUP, ROOT

@@ -177,7 +177,6 @@ ACCOUNTS_BY_MODULE = {
         "tiphys-binlogs",
         REBUILDS,
     ],
-    "cluster/model/spec/certificates.py": [RUNBOOKS],
     "cluster/model/spec/creation.py": [RUNBOOKS, "tiphys-clones"],
     "cluster/model/spec/profiles.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, "tiphys-clones"],
     "cluster/operations/creation/startup.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, REAP, "tiphys-clones"],
@@ -222,9 +221,9 @@ ACCOUNTS_BY_MODULE = {
 } | ACCOUNTS_BY_MODULE
 
 USED_BY_EVERY_CHANGE = [
-    *(f"cluster/{name}.py" for name in ("credentials", "tls", "topology", "waiting")),
+    *(f"cluster/{name}.py" for name in ("model/credentials", "model/tls", "state/topology", "state/waiting")),
     *(f"cluster/locks/{name}.py" for name in ("cluster_lock", "hold", "journal")),
-    *(f"cluster/policy/{name}.py" for name in ("declared", "protection")),
+    *(f"cluster/model/policy/{name}.py" for name in ("declared", "protection")),
     "orchestration/rollback/step.py",
 ]
 """The modules that run under the account of every runbook that changes a cluster."""

@@ -7,11 +7,19 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from steps.clients.kube.quantities import quantity
 from steps.core.timestamps import format_time
 from tiphys.local.api.registry import Kind, by_plural
 from tiphys.local.apiserver import defaults, validation
-from tiphys.local.apiserver.claim_resize import check_resize
-from tiphys.local.apiserver.errors import already_exists, bad, bad_request, conflict, forbidden, invalid
+from tiphys.local.apiserver.errors import (
+    already_exists,
+    bad,
+    bad_request,
+    conflict,
+    forbidden,
+    forbidden_field,
+    invalid,
+)
 from tiphys.local.apiserver.metadata import carry_over, metadata_errors, name_from, stamp_new
 from tiphys.local.apiserver.store import Record, Store
 from tiphys.local.apiserver.validation import type_errors
@@ -252,3 +260,24 @@ def _content(kind: Kind, obj: dict[str, Any]) -> dict[str, Any]:
     """Return the fields whose changes increment metadata.generation."""
     skipped = {"metadata", "status"} if kind.status else {"metadata"}
     return {key: value for key, value in obj.items() if key not in skipped}
+
+
+def check_resize(store: Store, kind: Kind, old: dict[str, Any], new: dict[str, Any]) -> None:
+    """Reject a new size unless the claim is bound, keeps its capacity, and has a class that allows expansion.
+
+    A claim without a storage class can be expanded, because the local platform has no default class.
+    """
+    before, after = (quantity(str(claim["spec"]["resources"]["requests"]["storage"])) for claim in (old, new))
+    if after == before:
+        return
+    name, status = old["metadata"]["name"], old.get("status") or {}
+    if status.get("phase") != "Bound":
+        raise invalid(kind, name, [forbidden_field("spec", "only a bound claim can be resized")])
+    if after < before and after <= quantity(str((status.get("capacity") or {}).get("storage"))):
+        cause = forbidden_field("spec.resources.requests.storage", "field can not be less than status.capacity")
+        raise invalid(kind, name, [cause])
+    if after > before and (class_name := old["spec"].get("storageClassName")):
+        storage_class = store.get(by_plural("storageclasses"), None, class_name)
+        if storage_class is None or not storage_class.obj.get("allowVolumeExpansion"):
+            reason = "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc"
+            raise forbidden(kind, name, f"{reason} must support resize")

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 import shlex
+import stat
 import sys
 from collections.abc import Mapping
 from dataclasses import replace
@@ -12,7 +14,6 @@ from tempfile import gettempdir
 from typing import Any
 
 from tiphys.local.containers.mycnf import Identity, compose
-from tiphys.local.containers.rundir import short_link
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.names import AWS_FOLDER
 from tiphys.local.mysql.installation import MySQL, MySQLUnavailable
@@ -22,6 +23,9 @@ from tiphys.local.process.settings import cache_folder
 
 CACHE = "TIPHYS_CACHE"
 CLIENTS = ("mysql", "mysqladmin", "mysqldump", "mysqlbinlog")
+
+LIMIT = 107 - len("/mysql.sock")
+"""Maximum length of a socket's directory path. unix(7) allows 108 bytes, including the terminating NUL."""
 
 
 def launch(container: dict[str, Any], pod: dict[str, Any], mounts: dict[str, Path], home: Path | None) -> Launch:
@@ -121,3 +125,37 @@ def write_clients(mysql: MySQL, tools: Path) -> None:
         script = tools / client
         script.write_text(f'#!/bin/sh\nexec {shlex.join(["env", *settings, *command])} "$@"\n')
         script.chmod(0o755)
+
+
+def _base() -> Path:
+    # Avoid XDG_RUNTIME_DIR, because it is cleared at logout while the servers may still be running.
+    return Path(f"/tmp/tiphys-{os.geteuid()}")
+
+
+def short_link(folder: Path) -> Path:
+    """Return a path to `folder` within a Unix socket's 107 characters: either `folder` or a symlink to it.
+
+    The symlinks are created in a directory private to this user. Dangling symlinks are removed as a side effect.
+
+    Raises:
+        PermissionError: The symlink directory is not private to this user.
+    """
+    if len(os.fsencode(folder)) <= LIMIT:
+        return folder
+    base = _base()
+    base.mkdir(mode=0o700, exist_ok=True)
+    status = base.lstat()
+    if status.st_uid != os.geteuid() or not stat.S_ISDIR(status.st_mode) or status.st_mode & 0o077:
+        raise PermissionError(
+            f"{base} must be a directory that only the current user can access. Remove it and try again"
+        )
+    for other in base.iterdir():
+        if other.is_symlink() and not other.exists():
+            other.unlink(missing_ok=True)
+    link = base / hashlib.sha256(str(folder).encode()).hexdigest()[:12]
+    if not link.is_symlink() or os.readlink(link) != str(folder):
+        temporary = base / f"{link.name}.{os.getpid()}"
+        temporary.unlink(missing_ok=True)
+        temporary.symlink_to(folder)
+        temporary.replace(link)
+    return link

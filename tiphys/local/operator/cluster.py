@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 
@@ -22,7 +23,6 @@ from tiphys.local.operator.group_recovery import GroupRecovery
 from tiphys.local.operator.member import Member, from_pod, seconds_since_deletion
 from tiphys.local.operator.member_actions import MemberActions
 from tiphys.local.operator.metadata_updates import MetadataUpdates
-from tiphys.local.operator.new_pods import NewPodChecks
 from tiphys.local.operator.probe import Prober
 from tiphys.local.operator.publish import (
     add_finalizer,
@@ -198,3 +198,25 @@ class ClusterController:
         has_cluster_finalizer = names.FINALIZER_CLUSTER in (cluster["metadata"].get("finalizers") or [])
         if not has_cluster_finalizer and any(member.configured for member in members):
             await set_cluster_finalizer(kube, cluster)
+
+
+class NewPodChecks:
+    """Tracks when each new pod of a cluster was last checked for readiness to join the group.
+
+    A pod is due for a check every `check_seconds`. `now` is a monotonic clock that returns seconds.
+    """
+
+    def __init__(self, check_seconds: float, now: Callable[[], float] = time.monotonic):
+        self._check_seconds, self._now = check_seconds, now
+        self._last_checks: dict[str, float] = {}
+
+    def is_due(self, uid: str) -> bool:
+        """Return whether it is time to check if a new pod can join the group, and record the check if so.
+
+        Call this on every reconcile.
+        """
+        now = self._now()
+        if uid in self._last_checks and now - self._last_checks[uid] < self._check_seconds:
+            return False
+        self._last_checks[uid] = now
+        return True

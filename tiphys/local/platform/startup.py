@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import logging
 import subprocess
 import sys
 from collections.abc import Callable
@@ -14,14 +15,14 @@ from typing import Any
 
 from steps.core.polling import poll
 from tiphys.local.api.client import Kube
-from tiphys.local.api.errors import AlreadyExists, ApiError
+from tiphys.local.api.errors import AlreadyExists, ApiError, NotFound
+from tiphys.local.kubelet.nodes import node_names
 from tiphys.local.mysql.packages import MySQL, MySQLUnavailable, data_template, ensure
 from tiphys.local.platform import addresses
 from tiphys.local.platform.access import ensure_webhook_secret, write_kubeconfig
 from tiphys.local.platform.manifests import Applied, ManifestError, apply, base_folder, read_folder
 from tiphys.local.platform.readiness import Readiness, read_readiness
 from tiphys.local.platform.record import STAMP, STATE_FORMAT, Record, is_up, other_files, read_format, write_format
-from tiphys.local.platform.remove_nodes import remove_node_objects
 from tiphys.local.platform.supervisor import part_environment
 from tiphys.local.process.pace import PACES
 from tiphys.local.process.settings import NAMESPACE, Settings
@@ -33,6 +34,8 @@ SUPERVISOR_SECONDS = 30.0
 
 Show = Callable[[str, Readiness], None]
 """Progress callback. It receives a component name (or ``mysql`` or ``manifests``) and its readiness."""
+
+log = logging.getLogger(__name__)
 
 
 class UpError(Exception):
@@ -247,3 +250,24 @@ async def bring_up(settings: Settings, show: Show) -> Applied | None:
         # Check readiness again, because the gateway opens its port only after an EventSource has been applied.
         await wait_for_parts(settings, kube, show)
         return applied.result()
+
+
+async def remove_node_objects(kube: Kube, settings: Settings) -> list[str]:
+    """Delete the nodes beyond ``settings.nodes`` and the pods bound to them. Return the deleted nodes' names.
+
+    In a real cluster, an administrator deletes the Node of a retired machine and the pod garbage collector then
+    force-deletes its pods. This function does both when `tiphys up --nodes` lowers the node count.
+    """
+    expected = set(node_names(settings))
+    removed = [
+        node["metadata"]["name"] for node in await kube.list("nodes") if node["metadata"]["name"] not in expected
+    ]
+    for name in removed:
+        with contextlib.suppress(NotFound):
+            await kube.delete("nodes", name)
+        for pod in await kube.list("pods", fields=f"spec.nodeName={name}"):
+            meta = pod["metadata"]
+            with contextlib.suppress(NotFound):
+                await kube.delete("pods", meta["name"], meta["namespace"], grace=0)
+        log.info("node-removed", extra={"node": name})
+    return removed

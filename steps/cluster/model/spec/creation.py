@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import base64
 import os
+import re
 from collections.abc import Iterator
+from typing import Any
 
 from steps.clients.kube.errors import Invalid
 from steps.clients.kube.pods import name_of
@@ -13,17 +16,17 @@ from steps.clients.mysql.option_file import settings_of
 from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.labels import CREATED_BY_ANNOTATION
 from steps.cluster.model.operator.data_volumes import class_in_spec, size_in_spec, working_classes
+from steps.cluster.model.operator.names import router_tls_secret, servers_service
 from steps.cluster.model.operator.resources import spec_resources
 from steps.cluster.model.policy.production import is_production
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import quota, sizing
 from steps.cluster.model.spec.amounts import format_amount
 from steps.cluster.model.spec.build import build_cluster, memory_shortage
-from steps.cluster.model.spec.certificates import certificate_problem, choose_secrets
 from steps.cluster.model.spec.containers import container_lists, server_memory
-from steps.cluster.model.spec.innodbcluster import ClusterRequest, claim_name, new_password, root_secret
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, claim_name, new_password, pod_name, root_secret
 from steps.cluster.model.spec.profiles import PROFILES, Profiles, read_profiles
-from steps.cluster.model.spec.references import missing_objects
+from steps.cluster.model.spec.references import exists, missing_objects
 from steps.cluster.model.spec.source import SourceSpec
 from steps.cluster.model.tls import trust_for
 from steps.core.advice import Advice
@@ -31,6 +34,8 @@ from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import log
 from steps.core.text import sentence
+
+_DEFAULT_TEMPLATE = "{service}.{namespace}.svc.{domain}"
 
 
 def plan_cluster(kube: Kube, name: str, request: ClusterRequest, source: SourceSpec | None = None) -> Cluster:
@@ -142,3 +147,69 @@ def create_cluster(kube: Kube, resource: Cluster) -> Cluster:
         kube.create("secrets", root_secret(resource.name, new_password()))
         log("secret-created", secret=resource.root_secret)
     return Cluster(kube.create(CLUSTERS, resource))
+
+
+def choose_secrets(kube: Kube, spec: dict[str, Any], source: str, cluster: str) -> None:
+    """Set the names of a restored cluster's TLS Secrets in `spec`.
+
+    By default, the cluster uses the same Secrets as its source. A cluster with a new name prefers its own Secrets if
+    they exist under the operator's default names, such as `CLUSTER-tls`.
+    """
+    server = spec.get("tlsSecretName") or f"{source}-tls"
+    authority = spec.get("tlsCASecretName") or f"{source}-ca"
+    router = spec["router"].get("tlsSecretName")
+    renamed = cluster != source
+    if renamed and exists(kube, "Secret", f"{cluster}-tls"):
+        if exists(kube, "Secret", f"{cluster}-ca"):
+            authority = f"{cluster}-ca"
+        elif authority == server:
+            authority = f"{cluster}-tls"
+        server = f"{cluster}-tls"
+    if renamed and exists(kube, "Secret", router_tls_secret(cluster)):
+        router = router_tls_secret(cluster)
+    elif not router and exists(kube, "Secret", router_tls_secret(source)):
+        router = router_tls_secret(source)
+    spec.update(tlsSecretName=server, tlsCASecretName=authority)
+    if router:
+        spec["router"]["tlsSecretName"] = router
+
+
+def certificate_problem(kube: Kube, spec: dict[str, Any], cluster: str, servers: int) -> str:
+    """Return why the server certificate is not valid for the cluster's pods, or an empty string if it is valid.
+
+    No group can form otherwise, because the operator makes members connect with VERIFY_IDENTITY.
+    """
+    secret = spec["tlsSecretName"]
+    template = spec.get("serviceFqdnTemplate") or _DEFAULT_TEMPLATE
+    service = template.replace("{service}", servers_service(cluster)).replace("{namespace}", kube.namespace)
+    advice = (
+        f"issue a certificate for *.{service.replace('{domain}', 'cluster.local')} (with your cluster domain) and "
+        f"store it in the Secret {cluster}-tls"
+    )
+    if not exists(kube, "Secret", secret):
+        return advice
+    try:
+        names = host_names(base64.b64decode(lookup(kube.get("secrets", secret), "data", "tls.crt") or ""))
+    except ValueError:
+        # Only warn, because OpenSSL accepts some certificates that this parser rejects.
+        log("warning-given", message=f"tls.crt in Secret {secret} cannot be read, so its host names were not checked.")
+        return ""
+    domain = re.escape(service).replace(re.escape("{domain}"), ".+")
+    for pod in (pod_name(cluster, ordinal) for ordinal in range(servers)):
+        if not any(re.fullmatch(rf"(\*|{pod})\.{domain}", name, re.IGNORECASE) for name in names):
+            return f"the certificate in Secret {secret} is not valid for pod {pod}, so {advice}"
+    return ""
+
+
+def host_names(pem: bytes) -> list[str]:
+    """Return a certificate's DNS names, or its common name if it has none. Raise ValueError if it is malformed."""
+    from cryptography import x509
+
+    certificate = x509.load_pem_x509_certificate(pem)
+    names = [
+        name
+        for extension in certificate.extensions
+        if isinstance(extension.value, x509.SubjectAlternativeName)
+        for name in extension.value.get_values_for_type(x509.DNSName)
+    ]
+    return names or [str(each.value) for each in certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)]

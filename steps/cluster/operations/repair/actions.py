@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from uuid import uuid4
@@ -12,15 +13,15 @@ from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.names import METADATA
 from steps.cluster.operations.repair.lockout import reset_lockouts
 from steps.cluster.operations.repair.plan import Action, Kind
 from steps.cluster.operations.repair.pods import FINALIZERS
-from steps.cluster.operations.repair.registration import register
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.operations.repair.survey import BOOTSTRAP, FORCE_MEMBERS
 from steps.cluster.state.move_channel import CHANNEL as MOVE_CHANNEL
 from steps.cluster.state.restores.recovery import remove_channel
-from steps.core.errors import Temporary
+from steps.core.errors import StepError, Temporary
 
 STATEMENT_SECONDS = 180.0
 """Timeout for starting, stopping or forcing a group. Each can take over a minute if members are missing."""
@@ -29,6 +30,16 @@ _SINGLE_PRIMARY = "group_replication_single_primary_mode"
 _CHECKS = "group_replication_enforce_update_everywhere_checks"
 _LOCK_IS_HELD = 3133
 _NO_FUNCTION = (1046, 1305)
+
+_IDENTITY = (
+    "SELECT @@server_uuid, @@server_id, COALESCE(@@report_host, @@hostname), IF(@@report_port, @@report_port, @@port),"
+    " @@group_replication_local_address, @@group_replication_group_name,"
+    " (SELECT variable_value FROM performance_schema.global_variables WHERE variable_name = 'mysqlx_port'),"
+    " (SELECT user_name FROM mysql.slave_master_info WHERE channel_name = 'group_replication_recovery')"
+)
+_CLUSTER = f"SELECT cluster_id FROM {METADATA}.clusters WHERE attributes->>'$.group_replication_group_name' = %s"
+_SUBJECT = f"SELECT MAX(attributes->>'$.opt_certSubject') FROM {METADATA}.instances WHERE cluster_id = %s"
+_HAS_TYPE = f"SHOW COLUMNS FROM {METADATA}.instances LIKE 'instance_type'"
 
 
 def take(kube: Kube, credentials: Credentials, survey: Survey, action: Action) -> None:  # noqa: C901
@@ -144,3 +155,41 @@ def _release(kube: Kube, survey: Survey, name: str) -> None:
                 kube.patch("pods", name, patch, resource_version=metadata["resourceVersion"])
 
     retry_on_conflict(change, f"The finalizers of pod {name} could not be removed")
+
+
+def register(primary: Connection, member: Connection) -> None:
+    """Write a member's entry on the primary. It replaces the entry of an earlier server at the same address.
+
+    The row has the values that MySQL Shell writes (`MetadataStorage::insert_instance`). Running `rescan()` in the
+    sidecar instead would need the permission to run commands in every pod of the namespace.
+    """
+    uuid, server_id, host, port, local_address, group, x_port, recovery_user = query(member, _IDENTITY)[0]
+    clusters = query(primary, _CLUSTER, [group])
+    if not clusters:
+        raise StepError(f"The cluster metadata has no cluster for group {group}. Run rescan() in MySQL Shell.")
+    cluster_id = clusters[0][0]
+    address = f"{host}:{port}"
+    addresses = {"mysqlClassic": address, "grLocal": local_address}
+    if x_port:
+        addresses["mysqlX"] = f"{host}:{x_port}"
+    attributes = {"server_id": server_id}
+    if recovery_user:
+        attributes |= {"recoveryAccountUser": recovery_user, "recoveryAccountHost": "%"}
+    # The operator gives all servers of a cluster the same certificate.
+    if subject := query(primary, _SUBJECT, [cluster_id])[0][0]:
+        attributes["opt_certSubject"] = subject
+    row = {
+        "cluster_id": cluster_id,
+        "address": address,
+        "mysql_server_uuid": uuid,
+        "instance_name": address,
+        "addresses": json.dumps(addresses),
+        "attributes": json.dumps(attributes),
+    }
+    if query(primary, _HAS_TYPE):
+        row["instance_type"] = "group-member"
+    query(primary, "START TRANSACTION")
+    query(primary, f"DELETE FROM {METADATA}.instances WHERE address = %s OR mysql_server_uuid = %s", [address, uuid])
+    placeholders = ", ".join(["%s"] * len(row))
+    query(primary, f"INSERT INTO {METADATA}.instances ({', '.join(row)}) VALUES ({placeholders})", list(row.values()))
+    query(primary, "COMMIT")

@@ -9,19 +9,22 @@ from __future__ import annotations
 import dataclasses
 import functools
 import threading
+from datetime import UTC, datetime
 from typing import Any
 
 from steps.clients.kube import cordon
 from steps.clients.kube.errors import Forbidden
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.client import Kube
+from steps.cluster.operations.restarts.restart import reasons_not_to_restart
 from steps.cluster.operations.switching.routers import wait_for_routers
 from steps.cluster.state.topology import Member, Topology
+from steps.cluster.state.waiting import read_cluster
 from steps.core.errors import StepError
 from steps.drills.faults.drain import permissions
 from steps.drills.faults.drain.eviction import Action, Eviction, describe_remaining, drain, drain_timeout
-from steps.drills.faults.drain.eviction_guard import reason_to_keep
 from steps.drills.faults.drain.inventory import DrainOptions, NodeInventory
+from steps.drills.faults.drain.other_clusters import recently_restarted
 from steps.drills.faults.drain.plan import sentence
 from steps.drills.faults.evidence import (
     Evidence,
@@ -275,3 +278,17 @@ def uncordon_all(kube: Kube, workflow: str) -> list[str]:
     except Forbidden as error:
         raise permissions.CordonNotRemoved.of(workflow, kube.namespace) from error
     return [change for change in changes if change]
+
+
+def reason_to_keep(context: FaultContext, inventory: NodeInventory, eviction: Eviction) -> str:
+    """Return why a pod must not be evicted now, or an empty string. Raise StepError if the cluster is unreadable.
+
+    A PodDisruptionBudget considers only readiness. With operator 9.1, a killed member's pod is Ready after about 15 s,
+    but the member rejoins a minute later. An eviction in between would make the group lose its quorum.
+    """
+    if eviction.namespace == context.kube.namespace and eviction.pod in inventory.servers:
+        return "; ".join(reasons_not_to_restart(read_cluster(context.kube, context.cluster, context.credentials)))
+    if (other_cluster := inventory.other_cluster_servers.get(eviction.uid)) is not None:
+        namespace, cluster = other_cluster
+        return recently_restarted(context.kube.within(namespace).servers(cluster), datetime.now(UTC))
+    return ""

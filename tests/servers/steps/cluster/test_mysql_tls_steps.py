@@ -17,7 +17,7 @@ from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.state.operator.accounts import account_for
 from steps.core.errors import Refused, StepError
-from steps.runbooks.archive_binlogs.account import create_account
+from steps.runbooks.archive_binlogs.step import create_account
 from steps.runbooks.check_all_clusters.step import check_all_clusters
 from steps.runbooks.deploy_cluster.step import create_or_update
 from steps.runbooks.incident_report.step import incident_report

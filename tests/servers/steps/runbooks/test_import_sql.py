@@ -15,7 +15,7 @@ from steps.backups.swap.rename import Swap
 from steps.clients.mysql.connection import query, session
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused, StepError, Temporary
-from steps.runbooks.import_sql import indexes, load, rows, statements
+from steps.runbooks.import_sql import load, rows, staging, statements
 from steps.runbooks.import_sql.reading import programs
 from steps.runbooks.import_sql.reading.decoding import decoded
 from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
@@ -308,8 +308,8 @@ def test_deferred_indexes_and_foreign_keys_are_added_as_defined(group, bucket, s
     run_client("mysql", group[0].address, "shop", input=text)
     source, deferred = contents(group[0].address, "shop"), []
     sql("DROP DATABASE shop")
-    monkeypatch.setattr(indexes, "MIN_BYTES", 1)
-    monkeypatch.setattr(indexes, "log", lambda _, **fields: deferred.append(fields["indexes"]))
+    monkeypatch.setattr(staging, "MIN_BYTES", 1)
+    monkeypatch.setattr(staging, "log", lambda _, **fields: deferred.append(fields["indexes"]))
 
     import_text(bucket, group, text, schema="shop")
 
@@ -319,7 +319,7 @@ def test_deferred_indexes_and_foreign_keys_are_added_as_defined(group, bucket, s
 
 @pytest.mark.variation
 def test_indexes_of_a_table_that_could_fill_tmpdir_are_not_deferred(group, bucket, sql, monkeypatch):
-    monkeypatch.setattr(indexes, "MIN_BYTES", 1)
-    monkeypatch.setattr(indexes, "MAX_BYTES", 9)
-    monkeypatch.setattr(indexes, "log", lambda *_, **__: pytest.fail("the index was deferred"))
+    monkeypatch.setattr(staging, "MIN_BYTES", 1)
+    monkeypatch.setattr(staging, "MAX_BYTES", 9)
+    monkeypatch.setattr(staging, "log", lambda *_, **__: pytest.fail("the index was deferred"))
     import_text(bucket, group, INDEXED["kind"] + ROWS["kind"], schema="shop")

@@ -16,7 +16,7 @@ from steps.cluster.state.cluster_set import ClusterSet
 from steps.cluster.state.operator.accounts import ARCHIVER, account_for
 from steps.core import advice
 from steps.core.errors import Refused, Temporary, TimedOut
-from steps.runbooks.archive_binlogs.account import create_account
+from steps.runbooks.archive_binlogs.step import create_account
 from steps.runbooks.rotate_credentials import servers, step
 from steps.runbooks.rotate_credentials.secret import ACCOUNTS, read_secret
 from tests.help.advice import parse_command

@@ -10,7 +10,7 @@ import pytest_asyncio
 from tests.help.local.apiserver import ApiServer
 from tiphys.local.api.client import Kube
 from tiphys.local.platform.manifests import ManifestError, apply, changes, read_folder
-from tiphys.local.platform.remove_nodes import remove_node_objects
+from tiphys.local.platform.startup import remove_node_objects
 from tiphys.local.process.settings import Settings
 
 

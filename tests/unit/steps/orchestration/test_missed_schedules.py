@@ -4,8 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from steps.orchestration.schedules.missed import missed_run
-from steps.orchestration.schedules.status import stopped_schedules
+from steps.orchestration.schedules.status import missed_run, stopped_schedules
 
 SUNDAY_NOON = datetime(2026, 12, 27, 12, tzinfo=UTC)
 EARLIER, LATER = "2026-12-01T00:00:00Z", "2026-12-27T03:00:00Z"

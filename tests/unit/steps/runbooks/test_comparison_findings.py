@@ -6,7 +6,7 @@ import pytest
 
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.runbooks.compare_members.findings import MAX_LINES, State, group_members, minority_of
-from steps.runbooks.compare_members.narrow import differing_runs
+from steps.runbooks.compare_members.tables import differing_runs
 from steps.runbooks.compare_members.views import next_gtid
 
 PODS = ["demo-0", "demo-1", "demo-2"]

@@ -24,7 +24,7 @@ from steps.cluster.state.facts.read_servers import read_long_prepared, read_serv
 from steps.cluster.state.operator.accounts import create_admin_statements
 from steps.core.errors import Refused, StepError, Temporary
 from steps.runbooks.backup import step
-from steps.runbooks.restore import live_source
+from steps.runbooks.restore import step as restore_step
 from tests.help.backups.binlogs import Archived, sql
 from tests.help.backups.recovery import borrowed, reset
 from tests.help.backups.server import test_address
@@ -114,9 +114,9 @@ def test_replayed_statements_give_the_same_privileges_as_on_source(bank, source,
     if when == "after the backup":
         bank.catch_up()
         kube = type("Kube", (), {"namespace": "tiphys", "find_cluster": lambda *_: {}})()
-        monkeypatch.setattr(live_source, "root_credentials", lambda *_: ROOT)
-        monkeypatch.setattr(live_source, "primary_session", lambda *_: session(source.address, 3306, ROOT))
-        later = live_source.restrictive_settings(kube, bank.plan())
+        monkeypatch.setattr(restore_step, "root_credentials", lambda *_: ROOT)
+        monkeypatch.setattr(restore_step, "primary_session", lambda *_: session(source.address, 3306, ROOT))
+        later = restore_step.restrictive_settings(kube, bank.plan())
     recover(bank, copy, later_settings=later)
     assert_same(source, copy, "SHOW GRANTS FOR clerk", "SHOW GRANTS FOR author", "SELECT @@partial_revokes")
 
@@ -150,9 +150,9 @@ def test_accounts_are_reported_if_a_setting_is_not_confirmed(bank, copy, monkeyp
     plan = bank.plan()
     resource = SimpleNamespace(created_at=plan.backup.begin) if source_runs else None
     kube = SimpleNamespace(namespace="tiphys", find_cluster=lambda _: resource)
-    monkeypatch.setattr(live_source, "root_credentials", lambda *_: ROOT)
-    monkeypatch.setattr(live_source, "primary_session", lambda *_: session(bank.primary.address, 3306, ROOT))
-    later, live = live_source.restrictive_settings(kube, plan), live_source.live_settings(kube, plan)
+    monkeypatch.setattr(restore_step, "root_credentials", lambda *_: ROOT)
+    monkeypatch.setattr(restore_step, "primary_session", lambda *_: session(bank.primary.address, 3306, ROOT))
+    later, live = restore_step.restrictive_settings(kube, plan), restore_step.live_settings(kube, plan)
     done = recover(bank, copy, later_settings=later, live_settings=live)
     assert (done.verdict, done.missing_objects) == ("incomplete" if uncertain else "complete", uncertain)
     grants = {user: f"SHOW GRANTS FOR {user}" for user in ("clerk", "author", "caller", "app")}

@@ -11,11 +11,11 @@ import pytest
 
 from tests.help.local.platform import own_subnet
 from tests.help.waiting import eventually
+from tiphys.local.containers.images import short_link
 from tiphys.local.containers.init_db import finish_clone
 from tiphys.local.containers.initmysql import prepare
 from tiphys.local.containers.mycnf import Identity, compose
 from tiphys.local.containers.router_start import awaits_registration
-from tiphys.local.containers.rundir import short_link
 from tiphys.local.containers.sidecar import EARLIER_DATA, ServerNotReady, configure
 from tiphys.local.innodbcluster.accounts import Account, group_statements
 from tiphys.local.innodbcluster.metadata import SCHEMA, Instance, RouterInstance, schema_statements

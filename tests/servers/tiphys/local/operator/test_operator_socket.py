@@ -6,7 +6,7 @@ import os
 import socket
 from pathlib import Path
 
-from tiphys.local.containers.rundir import short_link
+from tiphys.local.containers.images import short_link
 
 
 def test_deep_folder_gets_a_short_socket_path(tmp_path: Path) -> None:

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from tests.help.local.operator import inside, member, outside, peers
+from tiphys.local.operator.cluster import NewPodChecks
 from tiphys.local.operator.diagnose import diagnose
 from tiphys.local.operator.group_monitor import GroupMonitor
 from tiphys.local.operator.member import Member
-from tiphys.local.operator.new_pods import NewPodChecks
 from tiphys.local.platform.startup import UpError, decide
 from tiphys.local.process.pace import PACES
 from tiphys.local.process.settings import Settings
