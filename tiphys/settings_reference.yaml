@@ -81,8 +81,9 @@
     s3-server-side-encryption: none, AES256 or aws:kms.
     s3-kms-key-id: "KMS key for aws:kms. Default: the account's key."
     s3-storage-class: "Storage class, such as STANDARD_IA. Default: the bucket's class."
-    s3-checksum: crc32, or none if the server rejects checksums.
+    s3-checksum: crc32, or none to send Content-MD5 instead.
     s3-timeout-seconds: Inactivity timeout for each request.
+    installation-id: "A fixed [installation ID](shared-bucket.md#installations). Default: a fingerprint of the CA."
     s3-prefix: "Folder for all data in a shared bucket. Default: none."
 
 - heading: "### tiphys-alerts"
@@ -228,6 +229,7 @@
     S3_CHECKSUM: The setting `s3-checksum`.
     S3_TIMEOUT_SECONDS: The setting `s3-timeout-seconds`.
     S3_PREFIX: The setting `s3-prefix`.
+    TIPHYS_INSTALLATION_ID: The setting `installation-id`.
     TIPHYS_MYSQL_TLS_VERIFY: The setting `mysql-tls-verify`.
     TIPHYS_CLONE_NETWORKS: The setting `clone-networks`.
     TIPHYS_DONOR_PASSWORD: The password with which a server clones from `step serve-backup`.

@@ -15,7 +15,7 @@ from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.s3 import gateway
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import translate_errors
-from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings
+from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings, check_key_names
 from steps.core.errors import BadParameters, StepError
 from tiphys.clients.cluster import Cluster
 from tiphys.clients.port_forward import LOOPBACK, forward
@@ -90,6 +90,7 @@ def settings_of(cluster: Cluster, endpoint: str | None = None) -> Settings:
     elif environment["S3_ENDPOINT"] == gateway.endpoint(cluster.namespace):
         environment["S3_ENDPOINT"] = _forward_to_gateway(cluster)
     try:
+        check_key_names(name, secret)
         settings = Settings.read(environment)
     except BadParameters as error:
         raise ToolError(str(error)) from error

@@ -288,6 +288,10 @@ def report(cluster: Cluster, name: str, out: Path | None, as_json: bool, html: P
     if as_json:
         click.echo(_find_file(paths, "report.json").read_text())
         return
+    if "report.html" not in paths and not (html or show):
+        _print_summary(run, leave_out=("report",))
+        click.echo("\n".join(map(str, paths.values())))
+        return
     page = _find_file(paths, "report.html")
     if html:
         with written("--html"):

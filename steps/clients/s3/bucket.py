@@ -1,7 +1,7 @@
 """Reading, listing and writing S3 objects. Streaming uploads are in `steps.clients.s3.upload`.
 
-Requests are retried after temporary errors (see `steps.clients.s3.retry`). Writes include a CRC-32 checksum, so that
-the server rejects content that was corrupted in transit.
+Requests are retried after temporary errors (see `steps.clients.s3.retry`). Writes include a CRC-32 or MD5 digest, so
+that the server rejects content that was corrupted in transit.
 """
 
 from __future__ import annotations
@@ -13,19 +13,21 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from steps.clients.s3.conditional import create_by_claims, enforces_conditions, http_status
+from steps.clients.s3.conditional import create_by_claims, enforces_conditions
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.layers import Layered
 from steps.clients.s3.parallel import THREADS
-from steps.clients.s3.retry import ObjectNotFound, translate_errors, with_retries
+from steps.clients.s3.retry import ObjectNotFound, http_status, translate_errors, with_retries
 from steps.clients.s3.settings import Settings
-from steps.clients.s3.upload import RequestBody, Sealer, Upload, check_crc32
+from steps.clients.s3.upload import RequestBody, Sealer, Upload, check_crc32, md5_argument
 from steps.core.errors import StepError
 from steps.core.log import log
 
 __all__ = ["ObjectExists", "Bucket", "ObjectNotFound", "Sealer", "Upload", "translate_errors"]
 
 PART_BYTES = 8 * 1024 * 1024
+MAX_KEYS = 1000
+"""S3 lists or deletes at most this many keys in one request."""
 
 
 class ObjectExists(StepError):
@@ -42,7 +44,7 @@ class Bucket(Layered):
         client: A boto3 S3 client.
         name: Bucket name.
         write: Extra arguments for every write request, such as ServerSideEncryption.
-        checksum: Whether to send a CRC-32 checksum with every write.
+        checksum: Whether to send a CRC-32 checksum with every write, instead of Content-MD5.
         prefix: Key prefix with a trailing slash, or an empty string. See `steps.clients.s3.layers`.
 
     Attributes:
@@ -126,8 +128,9 @@ class Bucket(Layered):
 
     def _put(self, key: str, content: bytes, **condition: str) -> Any:
         checksum = self.crc32_argument(content)
+        digest = checksum or md5_argument(content)
         response = self.client.put_object(
-            Bucket=self.name, Key=self.full_key(key), Body=RequestBody(content), **self.write, **checksum, **condition
+            Bucket=self.name, Key=self.full_key(key), Body=RequestBody(content), **self.write, **digest, **condition
         )
         check_crc32(key, checksum, response)
         return response
@@ -174,24 +177,41 @@ class Bucket(Layered):
         """Return the size in bytes of each object under `prefix`, by key, starting after the key `after`."""
 
         def in_layer(layer: Bucket) -> dict[str, int]:
-            pages = layer._pages(prefix, **({"StartAfter": layer.full_key(after)} if after else {}))
-            items = (item for page in pages for item in page.get("Contents", []))
-            if after:  # In a versioned bucket, SeaweedFS also returns the start key.
-                items = (item for item in items if item["Key"] > layer.full_key(after))
-            return {layer.relative_key(item["Key"], prefix): int(item["Size"]) for item in items}
+            return {layer.relative_key(each["Key"], prefix): int(each["Size"]) for each in layer.entries(prefix, after)}
 
-        return {key: size for sizes in self.each_layer(prefix, in_layer) for key, size in sizes.items()}
+        merged = {key: size for sizes in self.each_layer(prefix, in_layer) for key, size in sizes.items()}
+        return dict(sorted(merged.items()))
 
     def folders(self, prefix: str) -> list[str]:
         """Return the names of the folders directly under `prefix`, which must end with a slash."""
 
         def in_layer(layer: Bucket) -> list[str]:
-            items = (item for page in layer._pages(prefix, Delimiter="/") for item in page.get("CommonPrefixes", []))
+            items = (
+                item for page in layer._pages(prefix, {"Delimiter": "/"}) for item in page.get("CommonPrefixes", [])
+            )
             return [str(item["Prefix"]).removeprefix(layer.full_key(prefix)).rstrip("/") for item in items]
 
-        return list(dict.fromkeys(name for names in self.each_layer(prefix, in_layer) for name in names))
+        return sorted({name for names in self.each_layer(prefix, in_layer) for name in names})
 
-    def _pages(self, prefix: str, **arguments: str) -> Iterator[Any]:
+    def entries(self, prefix: str, after: str = "", limit: int = 0) -> Iterator[Any]:
+        """Yield the server's entries for this layer's objects, in its order, until at least `limit` have come."""
+        start = self.full_key(after) if after else ""
+        arguments: dict[str, Any] = {"StartAfter": start} if start else {}
+        if limit:
+            arguments["MaxKeys"] = limit
+        seen: set[str] = set()
+        for page in self._pages(prefix, arguments):
+            # In a versioned bucket, SeaweedFS also returns the start key.
+            entries = [each for each in page.get("Contents", []) if each["Key"] > start]
+            yield from entries
+            if limit:
+                seen.update(each["Key"] for each in entries)
+                if len(seen) >= limit:
+                    return
+                # Any page can be short or empty. Ask for one more key than is needed, in case the server repeats one.
+                arguments["MaxKeys"] = min(limit - len(seen) + 1, MAX_KEYS)
+
+    def _pages(self, prefix: str, arguments: dict[str, Any]) -> Iterator[Any]:
         """Yield the pages of a listing. Each page is retried separately."""
         prefix = self.full_key(prefix)
 
@@ -203,10 +223,26 @@ class Bucket(Layered):
             yield page
             if not page.get("IsTruncated"):
                 return
-            arguments["ContinuationToken"] = page["NextContinuationToken"]
+            if token := page.get("NextContinuationToken"):
+                arguments["ContinuationToken"] = token
+            elif (end := _end_of(page)) > arguments.get("StartAfter", ""):
+                arguments.pop("ContinuationToken", None)
+                arguments["StartAfter"] = end
+            else:
+                raise StepError(
+                    f"S3 bucket {self.name}: the listing of {prefix} is truncated, and the server does not say where "
+                    "it continues. Tiphys needs a server that implements ListObjectsV2."
+                )
 
     def delete(self, key: str) -> None:
         """Delete an object. A missing object is not an error."""
         key = self.full_key(key)
         with suppress(ObjectNotFound):  # Google Cloud Storage answers NoSuchKey.
             with_retries(f"delete {key}", self.name, lambda: self.client.delete_object(Bucket=self.name, Key=key))
+
+
+def _end_of(page: Any) -> str:
+    """Return the start key of the page after this one. The digit 0 follows the slash that ends a folder."""
+    keys = [each["Key"] for each in page.get("Contents", [])]
+    folders = [each["Prefix"].removesuffix("/") + "0" for each in page.get("CommonPrefixes", [])]
+    return str(max([*keys, *folders], default=""))

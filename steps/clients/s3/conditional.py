@@ -16,8 +16,13 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, Protocol
 
-from steps.clients.s3.retry import ObjectNotFound
+from steps.clients.s3.retry import ObjectNotFound, http_status
 from steps.core.errors import StepError
+
+NO_OVERWRITES = (
+    "The bucket accepts new objects, but forbids overwriting them, which backups and the archiver need. Remove its "
+    "retention policy, or allow the keys to delete objects. Object Lock works, because it keeps old versions instead."
+)
 
 
 class _Bucket(Protocol):
@@ -32,12 +37,6 @@ class _Bucket(Protocol):
     def keys(self, prefix: str) -> dict[str, int]: ...
 
     def delete(self, key: str) -> None: ...
-
-
-def http_status(error: StepError) -> int:
-    """Return the HTTP status of the S3 response that caused an error, or 0 if there was no response."""
-    response = getattr(error.__cause__, "response", None) or {}
-    return int(response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0))
 
 
 @contextmanager
@@ -60,6 +59,8 @@ def enforces_conditions(bucket: _Bucket, near: str) -> bool:
         try:
             bucket.put_with(key, b"", IfNoneMatch="*")
         except StepError as error:
+            if http_status(error) == 403:
+                raise type(error)(f"{error.__cause__}. {NO_OVERWRITES}") from error.__cause__
             # The same write has just succeeded without the header, so 400 and 501 mean that the header was rejected.
             if http_status(error) not in (400, 412, 501):
                 raise

@@ -2,35 +2,27 @@
 
 If a key prefix is configured, object listings also include objects that were stored without the prefix. Deletions and
 operations on multipart uploads apply only to keys under the prefix.
-
-Callers can rely on the following, whatever the server answers:
-
-- A page has only keys after its start key, each of them once. Only the last page is shorter than its limit.
-- Every open upload has a time, which is never earlier than its real start.
-- Deleting a missing object or aborting a missing upload succeeds.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 from itertools import islice
 from typing import Any
 
-from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.bucket import MAX_KEYS, Bucket
 from steps.clients.s3.parallel import map_ahead
-from steps.clients.s3.retry import error_code, with_retries
+from steps.clients.s3.retry import ObjectNotFound, error_code, is_unsupported, with_retries
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 
 CONCURRENCY = 16
 """Maximum number of concurrent single-object deletions."""
-MAX_KEYS = 1000
-"""S3 lists or deletes at most this many keys in one request."""
 
 
 @dataclass(frozen=True)
@@ -59,53 +51,25 @@ class OpenUpload:
 
 def list_objects(bucket: Bucket, prefix: str) -> list[StoredObject]:
     """Return the objects under `prefix`, sorted by key."""
-
-    def in_layer(layer: Bucket) -> list[StoredObject]:
-        def attempt() -> list[StoredObject]:
-            paginator = layer.client.get_paginator("list_objects_v2")
-            pages = paginator.paginate(Bucket=layer.name, Prefix=layer.full_key(prefix))
-            return [stored for page in pages for stored in _objects_in(page, layer, prefix)]
-
-        return with_retries(f"list {layer.full_key(prefix)}", layer.name, attempt)
-
-    return _merged(bucket.each_layer(prefix, in_layer))
+    return _list(bucket, prefix, "", 0)
 
 
 def list_page(bucket: Bucket, prefix: str, after: str, limit: int = MAX_KEYS) -> list[StoredObject]:
     """Return up to `limit` objects under `prefix` that follow the key `after`. A shorter list marks the end."""
     limit = min(limit, MAX_KEYS)
-    return _merged(bucket.each_layer(prefix, lambda layer: _page(layer, prefix, after, limit)))[:limit]
+    return _list(bucket, prefix, after, limit)[:limit]
 
 
-def _page(layer: Bucket, prefix: str, after: str, limit: int) -> list[StoredObject]:
-    full_prefix = layer.full_key(prefix)
-    start = layer.full_key(after)
-    arguments = {"Bucket": layer.name, "Prefix": full_prefix, "StartAfter": start, "MaxKeys": limit}
-    found: dict[str, StoredObject] = {}
-    while True:
-        page = with_retries(f"list {full_prefix}", layer.name, lambda: layer.client.list_objects_v2(**arguments))
-        # In a versioned bucket, SeaweedFS also returns the start key.
-        found |= {each.key: each for each in _objects_in(page, layer, prefix) if layer.full_key(each.key) > start}
-        if len(found) >= limit or not page.get("IsTruncated"):
-            return list(found.values())
-        # Any page can be short or empty. Ask for one more key than is needed, in case the server repeats one.
-        arguments["ContinuationToken"] = page["NextContinuationToken"]
-        arguments["MaxKeys"] = min(limit - len(found) + 1, MAX_KEYS)
+def _list(bucket: Bucket, prefix: str, after: str, limit: int) -> list[StoredObject]:
+    def in_layer(layer: Bucket) -> list[StoredObject]:
+        return [
+            StoredObject(
+                layer.relative_key(each["Key"], prefix), int(each["Size"]), each["LastModified"], each.get("ETag", "")
+            )
+            for each in layer.entries(prefix, after, limit)
+        ]
 
-
-def _objects_in(page: Any, layer: Bucket, prefix: str) -> list[StoredObject]:
-    return [
-        StoredObject(
-            layer.relative_key(item["Key"], prefix), int(item["Size"]), item["LastModified"], item.get("ETag", "")
-        )
-        for item in page.get("Contents", [])
-    ]
-
-
-def _merged(listings: list[list[StoredObject]]) -> list[StoredObject]:
-    if len(listings) == 1:
-        return listings[0]
-    by_key = {stored.key: stored for listing in listings for stored in listing}
+    by_key = {stored.key: stored for listing in bucket.each_layer(prefix, in_layer) for stored in listing}
     return [by_key[key] for key in sorted(by_key)]
 
 
@@ -127,12 +91,21 @@ def list_uploads(bucket: Bucket, prefix: str) -> list[OpenUpload]:
             for item in page.get("Uploads", [])
         ]
 
-    try:
+    with _housekeeping():
         return with_retries(f"list uploads of {prefix}", bucket.name, attempt)
+    return []
+
+
+@contextmanager
+def _housekeeping() -> Iterator[None]:
+    """Ignore that an upload does not exist, or that the server lacks a request for uploads."""
+    try:
+        yield
     except StepError as error:
-        if error_code(error) == "NoSuchUpload":  # The answer of rclone until its first multipart upload.
-            return []
-        raise
+        # rclone also answers a listing with NoSuchUpload, until its first multipart upload.
+        is_missing = error_code(error) == "NoSuchUpload" or isinstance(error, ObjectNotFound)
+        if not is_missing and not is_unsupported(error):
+            raise
 
 
 def _open_upload(bucket: Bucket, item: Any, prefix: str) -> OpenUpload:
@@ -152,18 +125,11 @@ def _time_of_parts(bucket: Bucket, item: Any) -> datetime | None:
 
 def abort_upload(bucket: Bucket, upload: OpenUpload) -> None:
     """Abort a multipart upload and discard its parts. An upload that no longer exists is not an error."""
-    from botocore.exceptions import ClientError
-
-    def attempt() -> None:
-        try:
-            bucket.client.abort_multipart_upload(
-                Bucket=bucket.name, Key=bucket.full_key(upload.key), UploadId=upload.id
-            )
-        except ClientError as error:
-            if error.response.get("Error", {}).get("Code") not in ("NoSuchUpload", "404"):
-                raise
-
-    with_retries(f"abort the upload of {upload.key}", bucket.name, attempt)
+    request = {"Bucket": bucket.name, "Key": bucket.full_key(upload.key), "UploadId": upload.id}
+    with _housekeeping():
+        with_retries(
+            f"abort the upload of {upload.key}", bucket.name, lambda: bucket.client.abort_multipart_upload(**request)
+        )
 
 
 def delete_objects(bucket: Bucket, keys: Iterable[str]) -> None:

@@ -3,8 +3,7 @@
 from http import HTTPStatus
 
 from steps.clients.s3.bucket import Bucket
-from steps.clients.s3.conditional import http_status
-from steps.clients.s3.retry import translate_errors
+from steps.clients.s3.retry import http_status, is_unsupported, translate_errors
 from steps.core.errors import StepError
 
 
@@ -14,7 +13,7 @@ def default_retention(bucket: Bucket) -> str:
         with translate_errors("read the Object Lock configuration", bucket.name):
             response = bucket.client.get_object_lock_configuration(Bucket=bucket.name)
     except StepError as error:
-        if http_status(error) in (HTTPStatus.NOT_FOUND, HTTPStatus.NOT_IMPLEMENTED):
+        if http_status(error) == HTTPStatus.NOT_FOUND or is_unsupported(error):
             return ""
         raise
     rule = response.get("ObjectLockConfiguration", {}).get("Rule", {}).get("DefaultRetention")

@@ -7,13 +7,14 @@ from typing import Any
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.parallel import THREADS
 from steps.clients.s3.refusals import ReadOnlyBucket
-from steps.clients.s3.retry import SECRET_FIELD
-from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings
+from steps.clients.s3.retry import READ_ONLY_FIELD, SECRET_FIELD
+from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings, check_key_names
 from steps.core.errors import BadParameters
 
 
 def settings_in(secret: str, values: Mapping[str, str]) -> Settings:
     """Read the values of a Secret. It also has the keys that tiphys-settings has for the installation's own bucket."""
+    check_key_names(secret, values)
     environment = {
         each.name: values.get(each.key) or values.get(each.key.removeprefix("s3-"), "") for each in VARIABLES
     }
@@ -30,6 +31,7 @@ def open_other(secret: str, settings: Settings, *, may_write: bool = False, conn
 
     def name_secret(parsed: dict[str, Any], **_: object) -> None:
         parsed[SECRET_FIELD] = secret
+        parsed[READ_ONLY_FIELD] = not may_write
 
     def refuse_write(model: Any, **_: object) -> None:
         if model.http["method"] not in ("GET", "HEAD"):

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from http import HTTPStatus
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from steps.clients.s3.time_limits import time_limits
 from steps.core.errors import StepError, Temporary
@@ -32,7 +32,16 @@ _OVER_QUOTA = ("XMinioAdminBucketQuotaExceeded", "QuotaExceeded")
 """The codes of MinIO (status 400) and Ceph (status 403). A server whose disk is full answers with status 507."""
 _DENIED = ("AccessDenied", "403")
 _ROLE_HINT = "If no access key is set, check the role of the pod's ServiceAccount."
-_PERMISSIONS_HINT = "Grant the access key the bucket permissions listed in docs/s3.md (list, read, write, delete)."
+_PERMISSIONS_HINT = (
+    "Grant the access key the bucket permissions listed in docs/s3.md (list, read, write, delete). Some servers also "
+    "give this answer if `accessKey` or `secretKey` in the Secret tiphys-s3 is wrong."
+)
+_READ_HINT = (
+    "Check the keys in the Secret tiphys-s3. They need s3:ListBucket and s3:GetObject, and kms:Decrypt if the objects "
+    "are encrypted with KMS. See docs/disaster-recovery.md."
+)
+_TRUST_HINT = "Add this pod's ServiceAccount to the trust policy of its IAM role. See docs/platforms.md."
+_CHECKSUM_HINT = "Set `s3-checksum` to none in the ConfigMap tiphys-settings, to send Content-MD5 instead of CRC-32."
 _HINTS = {
     "NoSuchBucket": "Create the bucket, or correct `bucket` in the Secret tiphys-s3.",
     "InvalidBucketName": "Set `bucket` in the Secret tiphys-s3 to a valid bucket name.",
@@ -55,6 +64,7 @@ _HINTS = {
     "InvalidObjectState": (
         "The object is archived. Restore it to a storage class with immediate access, then try again."
     ),
+    "InvalidStorageClass": "Correct or remove `s3-storage-class` in the ConfigMap tiphys-settings.",
     "NotImplemented": "The server does not support this request. See docs/s3.md for settings that avoid it.",
     "PreconditionFailed": (
         "The object was replaced during the operation. Stop other writers to this location, then run this again."
@@ -62,6 +72,8 @@ _HINTS = {
 }
 SECRET_FIELD = "TiphysSecret"
 """The field of a response that names the client's Secret, if that is not tiphys-s3."""
+READ_ONLY_FIELD = "TiphysReadOnly"
+"""The field of a response that says whether the client only reads."""
 _T = TypeVar("_T")
 
 
@@ -86,6 +98,17 @@ def is_denied(error: StepError) -> bool:
     return error_code(error) in _DENIED
 
 
+def is_unsupported(error: StepError) -> bool:
+    """Return whether the server lacks a request."""
+    is_rejected = http_status(error) in (HTTPStatus.NOT_IMPLEMENTED, HTTPStatus.METHOD_NOT_ALLOWED)
+    return is_rejected or error_code(error) == "NotImplemented"
+
+
+def is_of_read(error: StepError) -> bool:
+    """Return whether the failed request was the download of an object."""
+    return getattr(error.__cause__, "operation_name", "") == "GetObject"
+
+
 def error_code(error: StepError) -> str:
     """Return the code of the S3 response that caused an error, or an empty string if there was no response."""
     response = getattr(error.__cause__, "response", None) or {}
@@ -93,7 +116,7 @@ def error_code(error: StepError) -> str:
 
 
 @contextmanager
-def translate_errors(action: str, bucket: str) -> Iterator[None]:  # noqa: C901
+def translate_errors(action: str, bucket: str) -> Iterator[None]:
     """Convert boto3 exceptions to step errors.
 
     Args:
@@ -111,23 +134,7 @@ def translate_errors(action: str, bucket: str) -> Iterator[None]:  # noqa: C901
     try:
         yield
     except boto.ClientError as error:
-        code = str(error.response.get("Error", {}).get("Code", ""))
-        status = int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0) or 0)
-        if code in ("NoSuchKey", "404"):
-            raise ObjectNotFound(f"{prefix}{error}") from error
-        if status == HTTPStatus.INSUFFICIENT_STORAGE or code in _OVER_QUOTA:
-            raise StorageFull(f"{prefix}{error}") from error
-        if code in _RETRYABLE or status in _RETRYABLE_STATUS or (code.isdigit() and int(code) in _RETRYABLE_STATUS):
-            raise Temporary(f"{prefix}{error}") from error
-        error_class = ObjectUnreadable if code in _DENIED or code.startswith("KMS.") else StepError
-        hint = _HINTS.get(code, "Check the S3 server for the cause.")
-        if status in (400, 501) and re.search(r"x-amz-(sdk-)?checksum-", str(error), re.IGNORECASE):
-            hint = "The server rejects checksum headers. Set `s3-checksum` to none in the ConfigMap tiphys-settings."
-        if secret := error.response.get(SECRET_FIELD):
-            hint = re.sub("Secret tiphys-s3|ConfigMap tiphys-settings", f"Secret {secret}", hint)
-        raise (ObjectArchived if code == "InvalidObjectState" else error_class)(
-            f"{prefix}{str(error).rstrip('.')}. {hint}"
-        ) from error
+        raise _error_of_response(prefix, error) from error
     except (boto.NoCredentialsError, boto.PartialCredentialsError) as error:
         raise StepError(
             f"{prefix}no credentials were found. Set `accessKey` and `secretKey` in the Secret tiphys-s3, or give the "
@@ -144,6 +151,38 @@ def translate_errors(action: str, bucket: str) -> Iterator[None]:  # noqa: C901
         raise StepError(f"{prefix}{error}. See docs/s3.md for the settings.") from error
     except (boto.BotoCoreError, OSError) as error:
         raise Temporary(f"{prefix}{error}") from error
+
+
+def _error_of_response(prefix: str, error: Any) -> StepError:
+    code = str(error.response.get("Error", {}).get("Code", ""))
+    status = int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0) or 0)
+    message = prefix + str(error).removesuffix(": None")  # Ceph sends empty messages.
+    if code in ("NoSuchKey", "404"):
+        return ObjectNotFound(message)
+    if status == HTTPStatus.INSUFFICIENT_STORAGE or code in _OVER_QUOTA:
+        return StorageFull(message)
+    if code in _RETRYABLE or status in _RETRYABLE_STATUS or (code.isdigit() and int(code) in _RETRYABLE_STATUS):
+        return Temporary(message)
+    message = message.rstrip(".")
+    if code in _DENIED and error.operation_name.startswith("AssumeRole"):
+        return StepError(f"{message}. {_TRUST_HINT}")
+    hint = _hint(error, code, status)
+    if secret := error.response.get(SECRET_FIELD):
+        hint = re.sub("Secret tiphys-s3|ConfigMap tiphys-settings", f"Secret {secret}", hint)
+    if code == "InvalidObjectState":
+        return ObjectArchived(f"{message}. {hint}")
+    if code in _DENIED or code.startswith("KMS."):
+        return ObjectUnreadable(f"{message}. {hint}")
+    return StepError(f"{message}. {hint}")
+
+
+def _hint(error: Any, code: str, status: int) -> str:
+    if code in _DENIED and error.response.get(READ_ONLY_FIELD):
+        return _READ_HINT
+    # Servers use general codes for a header that they reject or demand, and name it only in the message.
+    if status in (400, 501) and re.search(r"x-amz-(sdk-)?checksum-|content-md5", str(error), re.IGNORECASE):
+        return _CHECKSUM_HINT
+    return _HINTS.get(code, "Check the S3 server for the cause.")
 
 
 def with_retries(action: str, bucket: str, act: Callable[[], _T]) -> _T:
@@ -177,3 +216,9 @@ def backoff(action: str, seconds: float, attempt: int, error: Exception) -> None
     wait = seconds * random.uniform(1, 1.25)
     log("s3-request-retried", action=action, in_seconds=round(wait, 2), failed_attempts=attempt, reason=str(error))
     time.sleep(wait)
+
+
+def http_status(error: StepError) -> int:
+    """Return the HTTP status of the S3 response that caused an error, or 0 if there was no response."""
+    response = getattr(error.__cause__, "response", None) or {}
+    return int(response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0))

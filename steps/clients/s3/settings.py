@@ -59,7 +59,7 @@ VARIABLES = (
         False,
         "Storage class, such as STANDARD_IA. Default: the bucket's class.",
     ),
-    Variable("S3_CHECKSUM", CONFIG_MAP, "s3-checksum", False, "crc32, or none if the server rejects checksums."),
+    Variable("S3_CHECKSUM", CONFIG_MAP, "s3-checksum", False, "crc32, or none to send Content-MD5 instead."),
     Variable("S3_TIMEOUT_SECONDS", CONFIG_MAP, "s3-timeout-seconds", False, "Inactivity timeout for each request."),
     Variable("S3_PREFIX", CONFIG_MAP, "s3-prefix", False, "Folder for all data in a shared bucket. Default: none."),
 )
@@ -70,6 +70,13 @@ ENCRYPTIONS = ("AES256", "aws:kms", "aws:kms:dsse")
 _ORIGINS = {variable.name: f"{variable.origin}, key {variable.key}" for variable in VARIABLES}
 _CREATING = threading.Lock()
 """Lock that serializes client creation, so that concurrent threads do not each load the API models."""
+_OTHER_NAMES = {
+    **dict.fromkeys(("aws_access_key_id", "accesskey"), "accessKey"),
+    **dict.fromkeys(("aws_secret_access_key", "secretkey"), "secretKey"),
+    "aws_session_token": "sessionToken",
+    "cloud": "credentials",
+}
+"""The names that the AWS command line, Rook and Velero use, in lowercase."""
 _ARCHIVE_CLASSES = frozenset({"GLACIER", "DEEP_ARCHIVE"})
 
 
@@ -187,7 +194,7 @@ class Settings:
                     aws_access_key_id=self.access_key,
                     aws_secret_access_key=self.secret_key,
                     aws_session_token=self.token,
-                    verify=_ca_bundle_path(self.ca_bundle) if self.ca_bundle else None,
+                    verify=ca_bundle_path(self.ca_bundle) if self.ca_bundle else None,
                     config=config,
                 )
         except ProfileNotFound as error:
@@ -201,6 +208,16 @@ class Settings:
                 "No S3 region is configured. Set `region` in the Secret tiphys-s3 (us-east-1 works for most servers "
                 "other than AWS)."
             ) from error
+
+
+def check_key_names(secret: str, values: Mapping[str, str]) -> None:
+    """Raise BadParameters if a Secret has its keys under another tool's names. It would look like one without keys."""
+    if values.get("accessKey") or values.get("credentials"):
+        return
+    wrong = [name for name in sorted(values) if name.lower() in _OTHER_NAMES and name != _OTHER_NAMES[name.lower()]]
+    if wrong:
+        renames = ", ".join(f"`{name}` to `{_OTHER_NAMES[name.lower()]}`" for name in wrong)
+        raise BadParameters(f"The Secret {secret} has key names that Tiphys and Argo do not read. Rename {renames}.")
 
 
 def _parse_timestamp(value: Any) -> Any:
@@ -340,7 +357,7 @@ def _ca_bundle(given: Mapping[str, str]) -> str | None:
     return text
 
 
-def _ca_bundle_path(bundle: str) -> str:
+def ca_bundle_path(bundle: str) -> str:
     """Return the path of a file with the CA certificates. The file is read again for each new connection."""
     if "-----BEGIN" not in bundle:
         return bundle

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import io
 from collections import deque
@@ -220,6 +221,7 @@ class Upload:
             if tries > 1:
                 self._abort_others()
         number, checksum = len(self._parts) + 1, self.bucket.crc32_argument(content)
+        digest = checksum or md5_argument(content)
 
         def attempt() -> str:
             response = client.upload_part(
@@ -228,7 +230,7 @@ class Upload:
                 UploadId=self._id,
                 PartNumber=number,
                 Body=RequestBody(content),
-                **checksum,
+                **digest,
             )
             check_crc32(self.key, checksum, response)
             return str(response["ETag"])
@@ -271,6 +273,11 @@ class RequestBody(io.BytesIO):
 
     def read(self, size: int | None = -1, /) -> bytes:
         return super().read(size if size is None or size < 0 else max(size, SEND_BYTES))
+
+
+def md5_argument(content: bytes) -> dict[str, str]:
+    """Return the digest for a server that lacks CRC-32. A bucket with Object Lock rejects a write without either."""
+    return {"ContentMD5": base64.b64encode(hashlib.md5(content, usedforsecurity=False).digest()).decode()}
 
 
 def check_crc32(key: str, sent: Mapping[str, str], answer: Mapping[str, Any]) -> None:

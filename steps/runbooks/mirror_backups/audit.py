@@ -12,8 +12,8 @@ from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.binlogs.archive.layout import Extent
 from steps.backups.catalog.listing import Backup
 from steps.backups.dump_format.layout import backup_prefix
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
-from steps.clients.s3.inventory import MAX_KEYS, StoredObject, list_page, server_time
+from steps.clients.s3.bucket import MAX_KEYS, Bucket, ObjectNotFound
+from steps.clients.s3.inventory import StoredObject, list_page, server_time
 from steps.runbooks.mirror_backups.buckets import Sides, digest_of
 from steps.runbooks.mirror_backups.history import original_id
 

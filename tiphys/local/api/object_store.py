@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from steps.clients.kube.bodies import decode_secret
+from steps.clients.s3.settings import ca_bundle_path
 from steps.core.polling import poll
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
@@ -49,6 +50,7 @@ def s3_client(
     tries: int,
     connect_seconds: float,
     read_seconds: float,
+    ca_bundle: str = "",
 ) -> Any:
     """Return a boto3 client that bypasses proxies and uses path-style addressing, so that it needs no DNS."""
     import boto3
@@ -60,6 +62,7 @@ def s3_client(
         aws_access_key_id=access_key,
         aws_secret_access_key=secret_key,
         region_name=region,
+        verify=ca_bundle_path(ca_bundle) if ca_bundle else None,
         config=Config(
             s3={"addressing_style": "path"},
             retries={"total_max_attempts": tries},
@@ -83,6 +86,7 @@ class ArtifactStore:
     secret_key: str = field(repr=False)
     region: str
     bucket: str
+    ca_bundle: str = field(default="", repr=False)
 
     @classmethod
     def from_secret(cls, secret: Mapping[str, Any]) -> ArtifactStore:
@@ -93,7 +97,7 @@ class ArtifactStore:
             if "://" not in endpoint:
                 endpoint = f"http://{endpoint}"
             region = data.get("region") or "us-east-1"
-            return cls(endpoint, data["accessKey"], data["secretKey"], region, data["bucket"])
+            return cls(endpoint, data["accessKey"], data["secretKey"], region, data["bucket"], data.get("caBundle", ""))
         except KeyError as error:
             raise ArtifactError(
                 f"Secret {SECRET} has no key {error}. It must contain accessKey, secretKey, endpoint and bucket."
@@ -101,7 +105,9 @@ class ArtifactStore:
 
     def client(self) -> Any:
         keys = (self.access_key, self.secret_key)
-        return s3_client(self.endpoint, *keys, self.region, tries=2, connect_seconds=3, read_seconds=60)
+        return s3_client(
+            self.endpoint, *keys, self.region, tries=2, connect_seconds=3, read_seconds=60, ca_bundle=self.ca_bundle
+        )
 
 
 @cache
