@@ -31,6 +31,8 @@ class MirrorStatus:
         first_pieces: The first piece that the mirror must have, by history.
         last_pieces: The last such piece, by history.
         retention: The retention parameters, in case the mirror loses its record.
+        audit_started: The Unix time at which the first page was compared, for each folder in `audited`.
+        verified: The Unix time before which all changes in the source have been compared, by folder.
     """
 
     name: str
@@ -50,6 +52,8 @@ class MirrorStatus:
     first_pieces: dict[str, int] = field(default_factory=dict)
     last_pieces: dict[str, int] = field(default_factory=dict)
     retention: dict[str, int] = field(default_factory=dict)
+    audit_started: dict[str, float] = field(default_factory=dict)
+    verified: dict[str, float] = field(default_factory=dict)
 
     @property
     def title(self) -> str:

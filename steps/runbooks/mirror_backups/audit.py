@@ -14,6 +14,7 @@ from steps.backups.catalog.listing import Backup
 from steps.backups.dump_format.layout import backup_prefix
 from steps.clients.s3.bucket import MAX_KEYS, Bucket, ObjectNotFound
 from steps.clients.s3.inventory import StoredObject, list_page, server_time
+from steps.clients.s3.retry import ObjectUnreadable
 from steps.runbooks.mirror_backups.buckets import Sides, digest_of
 from steps.runbooks.mirror_backups.history import original_id
 
@@ -23,11 +24,13 @@ _RESOLUTION = timedelta(seconds=3)
 
 
 class Audit:
-    """`changed` and `positions` are carried from one run to the next in the mirror's status."""
+    """The attributes are carried from one run to the next in the mirror's status."""
 
     def __init__(self, sides: Sides, changed: list[str], positions: dict[str, str]) -> None:
         self.changed = changed
         self.positions = positions
+        self.started: dict[str, float] = {}
+        self.verified: dict[str, float] = {}
         self._sides = sides
 
     def run(self, backups: Sequence[Backup], extents: Sequence[Extent]) -> None:
@@ -39,23 +42,37 @@ class Audit:
                 f"{original}files/": f"{original}files/",
                 f"{original}pieces/": f"{extent.archive.prefix}pieces/",
             }
-        clock_difference = server_time(sides.source) - server_time(sides.mirror)
+        now = server_time(sides.source)
+        clock_difference = now - server_time(sides.mirror)
         changed: list[str] = []
         positions = {}
+        started = {}
+        verified = {folder: self.verified.get(folder, 0.0) for folder in folders}
         for folder, copy_folder in folders.items():
             page = list_page(sides.source, folder, self.positions.get(folder, folder))
-            if len(page) == MAX_KEYS:
-                positions[folder] = page[-1].key
             copies = dict(_copies(sides.mirror, page, folder, copy_folder))
             suspects = {key for key in self.changed if key.startswith(folder)}
-            suspects |= {each.key for each in page if _may_differ(each, copies.get(each.key), clock_difference)}
+            suspects |= {
+                each.key for each in page if _may_differ(each, copies.get(each.key), clock_difference, verified[folder])
+            }
             for key in sorted(suspects):
                 if len(changed) < MAX_CHANGES and self._differs(key, copy_folder + key.removeprefix(folder)):
                     changed.append(key)
-        self.changed, self.positions = changed, positions
+            start = self.started.get(folder, 0.0) if folder in self.positions else (now - _RESOLUTION).timestamp()
+            if len(changed) == MAX_CHANGES:
+                start = verified[folder]  # Some objects may not have been compared.
+            if len(page) == MAX_KEYS:
+                positions[folder] = page[-1].key
+                started[folder] = start
+            else:
+                verified[folder] = start
+        self.changed = changed
+        self.positions = positions
+        self.started = started
+        self.verified = verified
 
     def _differs(self, key: str, copy_key: str) -> bool:
-        with suppress(ObjectNotFound):  # One of the sides has pruned it.
+        with suppress(ObjectNotFound, ObjectUnreadable):  # One of the sides has pruned or archived it.
             return digest_of(self._sides.source, key) != digest_of(self._sides.mirror, copy_key)
         return False
 
@@ -73,8 +90,11 @@ def _copies(
         after = copies[-1].key
 
 
-def _may_differ(original: StoredObject, copy: StoredObject | None, clock_difference: timedelta) -> bool:
+def _may_differ(
+    original: StoredObject, copy: StoredObject | None, clock_difference: timedelta, verified: float
+) -> bool:
     """Equal objects have different ETags if they were uploaded in other parts, or encrypted with KMS."""
     if copy is None or (original.etag and original.etag == copy.etag):
         return False
-    return original.size != copy.size or original.modified - clock_difference > copy.modified - _RESOLUTION
+    is_as_new_as_copy = original.modified - clock_difference > copy.modified - _RESOLUTION
+    return original.size != copy.size or (is_as_new_as_copy and original.modified.timestamp() >= verified)

@@ -12,7 +12,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import ObjectNotFound
 from steps.clients.s3.parallel import map_ahead
 from steps.core.log import log, progress
-from steps.runbooks.mirror_backups.buckets import Copier, DamagedSource, Sides
+from steps.runbooks.mirror_backups.buckets import Copier, DamagedSource, Sides, rejecting_unreadable
 
 STREAMS = 3
 FILES_AHEAD = 16
@@ -36,9 +36,10 @@ def copy_backup(sides: Sides, name: str, mirrored: Sequence[Backup]) -> bool:
     source = sides.source.holder(folder + MANIFEST)
     copier = Copier(source, sides.mirror, STREAMS)
     try:
-        content = source.get(folder + MANIFEST)
-        manifest = _checked_manifest(sides, name, content, mirrored)
-        _copy_files(copier, folder, manifest)
+        with rejecting_unreadable():
+            content = source.get(folder + MANIFEST)
+            manifest = _checked_manifest(sides, name, content, mirrored)
+            _copy_files(copier, folder, manifest)
     except (ObjectNotFound, DamagedSource) as error:
         if not source.keys(folder + MANIFEST):
             return False

@@ -8,7 +8,7 @@ from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive
 from steps.backups.binlogs.archive.layout import HISTORY, Archive, Extent, read_archive
 from steps.backups.catalog.listing import Backup
 from steps.clients.s3.bucket import ObjectNotFound
-from steps.runbooks.mirror_backups.buckets import DamagedSource, Sides
+from steps.runbooks.mirror_backups.buckets import DamagedSource, Sides, rejecting_unreadable
 from steps.runbooks.mirror_backups.history import CLOCK_TOLERANCE, HistoryCopy, original_id
 from steps.runbooks.mirror_backups.lost_binlogs import open_copy
 
@@ -48,7 +48,8 @@ class BinlogCopy:
         rejected = {}
         for name in (name for name in names if name not in self._finished):
             try:
-                self._update(name, backups, [other for other in names if other < name])
+                with rejecting_unreadable():
+                    self._update(name, backups, [other for other in names if other < name])
             # A time without a zone causes a TypeError when it is compared.
             except (DamagedSource, DamagedArchive, ObjectNotFound, TypeError) as error:
                 # A history without history.json is being created or pruned.

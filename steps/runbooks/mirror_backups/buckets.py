@@ -3,7 +3,7 @@
 import hashlib
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 
 from steps.backups.mirror.record import MirrorRecords
@@ -12,7 +12,7 @@ from steps.clients.s3.conditional import probe_key
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.inventory import server_time
 from steps.clients.s3.other_buckets import address_of
-from steps.clients.s3.retry import ObjectUnreadable, StorageFull
+from steps.clients.s3.retry import ObjectUnreadable, StorageFull, is_of_read
 from steps.core.errors import Refused, StepError
 
 BLOCK_BYTES = 1 << 20
@@ -21,6 +21,17 @@ BLOCK_BYTES = 1 << 20
 
 class DamagedSource(StepError):
     """A part of the source contradicts its manifest or what has already been copied."""
+
+
+@contextmanager
+def rejecting_unreadable() -> Iterator[None]:
+    """Treat an archived or denied object like a damaged one, so that all others are still copied."""
+    try:
+        yield
+    except ObjectUnreadable as error:
+        if not is_of_read(error):
+            raise
+        raise DamagedSource(str(error)) from error
 
 
 @dataclass(frozen=True)

@@ -79,6 +79,8 @@ class Mirror:
         self._rejected: list[str] = []
         self._switch_records: set[str] = set()
         self._audit = Audit(sides, last.changed, last.audited)
+        self._audit.started = last.audit_started
+        self._audit.verified = last.verified
         self.survey = self._read_survey()
         self.binlogs = BinlogCopy(sides)
         self.presence = Presence(sides, last, self.binlogs.extents)
@@ -216,6 +218,8 @@ class Mirror:
             error=error or repair or self.survey.not_found,
             changed=self._audit.changed,
             audited=self._audit.positions,
+            audit_started=self._audit.started,
+            verified=self._audit.verified,
             rejected=[*self.survey.problems, *self._rejected, *self.binlogs.rejected.values()][:MAX_CHANGES],
             gaps=list(dict.fromkeys(_gaps(extents, oldest))),
         )
