@@ -206,8 +206,12 @@ def _spans(bucket: Bucket, finished: list[Backup]) -> dict[str, Span]:
 
 def _installation(cluster: Cluster) -> str:
     """Return the installation ID that the steps use. A kubeconfig for a proxy has a different CA than the pods."""
-    from steps.clients.kube.installation import fingerprint, installation_id
+    from steps.clients.kube.installation import SETTING, fingerprint, installation_id, parse_id
+    from steps.clients.s3.settings import CONFIG_MAP
 
+    with suppress(ToolError):
+        if fixed := parse_id(cluster.config_map(CONFIG_MAP).get(SETTING, "")):
+            return fixed
     try:
         return fingerprint(cluster.config_map("kube-root-ca.crt")["ca.crt"].encode())
     except (ToolError, KeyError):

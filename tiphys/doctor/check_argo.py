@@ -14,8 +14,10 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.model.standby_role import role_of
 from steps.core.text import join_names
-from tiphys.clients.declared import clusters_with_declared
+from steps.orchestration.schedules.mirrors import with_mirror
+from tiphys.clients.declared import clusters_with_declared, declarations_of
 from tiphys.clients.objects import Kube, display_name
 from tiphys.doctor import argo_config
 from tiphys.doctor.argo_config import ArgoConfig
@@ -161,20 +163,23 @@ def _parallelism(kube: Kube, config: ArgoConfig) -> Iterator[Finding]:
     if not numbers:
         return
     limit, name = min(numbers)
-    archivers = 0
+    endless = 0
     with suppress(Forbidden, NotFound):
         clusters = clusters_with_declared(kube)
         labels = [item["metadata"].get("labels") or {} for item in clusters]
-        archivers = sum(each.get(name) == "on" for each in labels for name in (BINLOGS_LABEL, JOIN_GUARD))
-    needed = archivers + SPARE_SLOTS
+        endless = sum(each.get(name) == "on" for each in labels for name in (BINLOGS_LABEL, JOIN_GUARD))
+        endless += len(with_mirror(declarations_of(kube), clusters, kube.namespace))
+        endless += sum(role_of(each).must_be_fenced for each in clusters)
+    needed = endless + SPARE_SLOTS
     if limit >= needed:
         return
-    # It is an error if the limit leaves room for fewer than two Workflows besides the binlog archivers.
+    # It is an error if the limit leaves room for fewer than two Workflows besides those that never end.
     # A game day needs room for two Workflows, because it runs at the same time as its current drill.
-    level = ERROR if limit - archivers < 2 else WARNING
+    level = ERROR if limit - endless < 2 else WARNING
     effect = "game days or all runs wait forever" if level == ERROR else "backups and cleanups may have to wait"
     text = (
-        f"{name} allows {limit} concurrent Workflows, and guards and binlog archivers use {archivers} of them: {effect}"
+        f"{name} allows {limit} concurrent Workflows, and guards, mirrors, followers and binlog archivers use "
+        f"{endless} of them: {effect}"
     )
     fix: tuple[str, ...] = (kubectl(f"label --overwrite namespace {kube.namespace} {PARALLELISM_LABEL}={needed}"),)
     if name != PARALLELISM_LABEL:

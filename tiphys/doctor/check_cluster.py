@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
+from contextlib import suppress
 
+from steps.clients.kube import installation
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
+from steps.clients.s3.settings import CONFIG_MAP
 from steps.cluster.model.spec.profiles import DEFAULT, PROFILES, parse_profile
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters
 from tiphys.clients.objects import Kube, UnknownKind
 from tiphys.doctor.check_controllers import Controllers
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
-from tiphys.errors import Forbidden
+from tiphys.errors import Forbidden, NotFound
 from tiphys.install import applyset, existing, upstream
 from tiphys.install.bus import restart_commands
 from tiphys.install.ready import unready
@@ -162,3 +166,23 @@ def _survives_eviction(bus: Object) -> bool:
     """Return whether a bus has volumes. Replicas are not enough, because only one of them has a Sensor's state."""
     jetstream = bus["spec"].get("jetstream")
     return jetstream is None or jetstream.get("persistence") is not None
+
+
+def installation_id(kube: Kube) -> Iterator[Finding]:
+    """Warn if the ID that marks this installation's backups depends on a bundle of certificates, as on OpenShift."""
+    check = installation.SETTING
+    try:
+        with suppress(NotFound):
+            if installation.parse_id(kube.config_map(CONFIG_MAP).get(check, "")):
+                return
+        bundle = kube.config_map("kube-root-ca.crt").get("ca.crt", "")
+    except (Forbidden, NotFound):
+        return
+    except BadParameters as error:
+        yield Finding(check, ERROR, str(error))
+        return
+    if bundle.count("BEGIN CERTIFICATE") > 1:
+        text = "the cluster has several CA certificates; if one is renewed, mirrors stop and old backups are not pruned"
+        patch = json.dumps({"data": {check: installation.fingerprint(bundle.encode())}}, separators=(",", ":"))
+        command = kubectl(f"-n {kube.namespace} patch configmap {CONFIG_MAP} -p '{patch}'")
+        yield Finding(check, WARNING, text, ("once Tiphys is installed, fix the current ID:", command))

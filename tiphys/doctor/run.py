@@ -76,6 +76,7 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
     yield from check_schedules.check(kube)
     yield from check_overlays.check(kube, objects)
     yield from check_images.check(kube, objects)
+    yield from check_cluster.installation_id(kube)
     yield check_s3.check(kube, s3)
     yield from check_backup_key.check(kube)
     yield from check_mirrors.check(kube)

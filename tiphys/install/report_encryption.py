@@ -1,4 +1,4 @@
-"""Copies the server-side encryption settings to the artifact repository, which Argo uses to upload reports."""
+"""Copies the settings for encryption and addressing to the artifact repository, which Argo uses to upload reports."""
 
 from __future__ import annotations
 
@@ -13,6 +13,8 @@ from tiphys.install import applyset, artifacts, credentials, existing
 from tiphys.yaml_text import as_yaml
 
 AWS_MANAGED_KEY = "alias/aws/s3"
+_ADDRESSING = {"on": "path", "off": "virtual-hosted"}
+"""The `addressingStyle` for `s3-path-style`. Versions of Argo without that field ignore it."""
 
 
 def encryption_options(settings: Mapping[str, str], endpoint: str) -> Object | None:
@@ -77,9 +79,11 @@ def _encrypted(config: Object, settings: Mapping[str, str]) -> Object:
     if config["kind"] != "ConfigMap":
         return config
     s3 = yaml.safe_load(config["data"][artifacts.KEY])["s3"]
-    options = encryption_options(settings, s3["endpoint"])
-    if s3.pop("encryptionOptions", None) == options:
+    wanted = {
+        "encryptionOptions": encryption_options(settings, s3["endpoint"]),
+        "addressingStyle": _ADDRESSING.get(settings.get("s3-path-style", "").strip().lower()),
+    }
+    if all(s3.get(name) == value for name, value in wanted.items()):
         return config
-    if options:
-        s3["encryptionOptions"] = options
+    s3 = {name: value for name, value in (s3 | wanted).items() if value is not None}
     return config | {"data": {artifacts.KEY: as_yaml({"s3": s3})}}

@@ -26,6 +26,7 @@ from hera.workflows.models import Parameter as ParameterModel
 
 from steps.backups import encryption
 from steps.backups.physical.seeding import access
+from steps.clients.kube import installation
 from steps.clients.mysql.tls import SETTING, VARIABLE
 from steps.clients.s3 import settings as s3_settings
 from steps.core import template_version
@@ -114,6 +115,7 @@ def container(
             _variable(each.name, each.origin, each.key, needed=each.needed and s3_needed)
             for each in s3_settings.VARIABLES
         ]
+        environment.append(_variable(installation.VARIABLE, s3_settings.CONFIG_MAP, installation.SETTING))
     if optional_reports:
         environment.append(EnvVar(name=OPTIONAL_REPORTS, value="true"))
     if backup_key:

@@ -26,6 +26,10 @@
   {{- $_ := set $s3 "caSecret" (dict "name" $secret "key" "caBundle") }}
 {{- end }}
 {{- $settings := $.Values.settings | default dict }}
+{{- $pathStyle := get $settings "s3-path-style" | include "tiphys.string" | trim | lower }}
+{{- with get (dict "on" "path" "off" "virtual-hosted") $pathStyle }}
+  {{- $_ := set $s3 "addressingStyle" . }}
+{{- end }}
 {{- $encryption := get $settings "s3-server-side-encryption" | toString | trim }}
 {{- $key := get $settings "s3-kms-key-id" | include "tiphys.string" | trim }}
 {{- $key = $key | default (ternary "alias/aws/s3" "" (contains ".amazonaws.com" $url.host)) }}

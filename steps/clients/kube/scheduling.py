@@ -16,6 +16,13 @@ from steps.clients.kube.pods import has_condition
 
 BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
 CORDON_TAINT = "node.kubernetes.io/unschedulable"
+_BAD_IF_TRUE = {
+    *("MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"),
+    *("KernelDeadlock", "ReadonlyFilesystem", "KubeletUnhealthy", "ContainerRuntimeUnhealthy"),
+}
+"""Conditions of Kubernetes and the Node Problem Detector. Healthy nodes have other true ones, such as EtcdIsVoter."""
+_BAD_IF_FALSE = {"KernelReady", "NetworkingReady", "StorageReady", "ContainerRuntimeReady"}
+"""Conditions of the node monitoring agent of EKS."""
 
 
 @dataclass(frozen=True)
@@ -143,3 +150,10 @@ def tolerates(pod: Object, taint: Object) -> bool:
         elif toleration["key"] == taint["key"] and (exists or toleration.get("value", "") == taint.get("value", "")):
             return True
     return False
+
+
+def is_bad_condition(kind: str, status: str) -> bool:
+    """Return whether a node's condition is a known problem."""
+    if kind == "Ready":
+        return status != "True"
+    return (kind in _BAD_IF_TRUE and status == "True") or (kind in _BAD_IF_FALSE and status == "False")

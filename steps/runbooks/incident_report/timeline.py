@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from steps.clients.kube.pods import conditions, name_of
+from steps.clients.kube.scheduling import is_bad_condition
 from steps.cluster.model.operator import log as operator_log
 from steps.cluster.model.operator.diagnostics import log_message
 from steps.core.documents import lookup
@@ -128,7 +129,7 @@ def _objects(evidence: Evidence) -> Iterator[Entry]:
                 changes.add((ended.get("finishedAt"), run.pod, f"The {describe_exit(run.container, ended)}.", tone))
     for node in evidence.nodes:
         for name, condition in conditions(node).items():
-            is_good = (condition["status"] == "True") == (name == "Ready")
+            is_good = not is_bad_condition(name, condition["status"])
             tone = (NOTE if name == "Ready" else ROUTINE) if is_good else BAD
             text = f"Node condition {name} became {condition['status']}."
             changes.add((condition.get("lastTransitionTime"), name_of(node), text, tone))

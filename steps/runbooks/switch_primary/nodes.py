@@ -6,19 +6,13 @@ from contextlib import suppress
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
+from steps.clients.kube.scheduling import is_bad_condition
 from steps.cluster.model.client import Kube
 from steps.core.log import log
 
 REMOVAL_TAINTS = {"ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted", "karpenter.sh/disruption"}
 """The taints that autoscalers set before a drain, instead of cordoning the node."""
 UNNEEDED_TAINT = "DeletionCandidateOfClusterAutoscaler"
-_BAD_IF_TRUE = {
-    *("MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"),
-    *("KernelDeadlock", "ReadonlyFilesystem", "KubeletUnhealthy", "ContainerRuntimeUnhealthy"),
-}
-"""Conditions of Kubernetes and the Node Problem Detector. Healthy nodes have other true ones, such as EtcdIsVoter."""
-_BAD_IF_FALSE = {"KernelReady", "NetworkingReady", "StorageReady", "ContainerRuntimeReady"}
-"""Conditions of the node monitoring agent of EKS."""
 
 
 def node_problem(kube: Kube, name: str) -> str:
@@ -43,9 +37,9 @@ def node_problem(kube: Kube, name: str) -> str:
     ready: Object = next((condition for condition in conditions if condition.get("type") == "Ready"), {})
     if ready.get("status") != "True":
         return f"its node {name} is not Ready: {ready.get('message') or ready.get('reason') or 'no reason given'}"
-    statuses = {condition.get("type"): condition.get("status") for condition in conditions}
-    problems = [kind for kind in sorted(_BAD_IF_TRUE) if statuses.get(kind) == "True"]
-    problems += [f"{kind}=False" for kind in sorted(_BAD_IF_FALSE) if statuses.get(kind) == "False"]
+    statuses = {condition["type"]: condition["status"] for condition in conditions}
+    bad = sorted(kind for kind, status in statuses.items() if is_bad_condition(kind, status))
+    problems = [kind if statuses[kind] == "True" else f"{kind}=False" for kind in bad]
     return f"its node {name} has {', '.join(problems)}" if problems else ""
 
 

@@ -24,6 +24,10 @@ spec:
           protocol: UDP
         - port: 53
           protocol: TCP
+        - port: 5353 # OpenShift's DNS pods
+          protocol: UDP
+        - port: 5353
+          protocol: TCP
     - to:
         - podSelector:
             matchLabels:
@@ -53,6 +57,10 @@ spec:
         - port: 53
           protocol: UDP
         - port: 53
+          protocol: TCP
+        - port: 5353 # OpenShift's DNS pods
+          protocol: UDP
+        - port: 5353
           protocol: TCP
     - to:
         - podSelector:

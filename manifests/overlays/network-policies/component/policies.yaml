@@ -39,6 +39,10 @@ spec:
           protocol: UDP
         - port: 53
           protocol: TCP
+        - port: 5353 # OpenShift's DNS pods
+          protocol: UDP
+        - port: 5353
+          protocol: TCP
     - to:
         - podSelector:
             matchExpressions:
@@ -89,6 +93,10 @@ spec:
           protocol: UDP
         - port: 53
           protocol: TCP
+        - port: 5353 # OpenShift's DNS pods
+          protocol: UDP
+        - port: 5353
+          protocol: TCP
     - to:
         - podSelector:
             matchLabels:
@@ -118,6 +126,10 @@ spec:
         - port: 53
           protocol: UDP
         - port: 53
+          protocol: TCP
+        - port: 5353 # OpenShift's DNS pods
+          protocol: UDP
+        - port: 5353
           protocol: TCP
     - to:
         - podSelector:
@@ -153,6 +165,10 @@ spec:
         - port: 53
           protocol: UDP
         - port: 53
+          protocol: TCP
+        - port: 5353 # OpenShift's DNS pods
+          protocol: UDP
+        - port: 5353
           protocol: TCP
     - to:
         - podSelector:
@@ -193,6 +209,10 @@ spec:
         - port: 53
           protocol: UDP
         - port: 53
+          protocol: TCP
+        - port: 5353 # OpenShift's DNS pods
+          protocol: UDP
+        - port: 5353
           protocol: TCP
     - to:
         - podSelector:
@@ -240,6 +260,10 @@ spec:
         - port: 53
           protocol: UDP
         - port: 53
+          protocol: TCP
+        - port: 5353 # OpenShift's DNS pods
+          protocol: UDP
+        - port: 5353
           protocol: TCP
     - to:
         - podSelector:

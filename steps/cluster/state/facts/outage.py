@@ -139,8 +139,8 @@ def why_absent(pod: Object, now: datetime, cause: str = "") -> str:
 
 def is_on_lost_node(pod: Object) -> bool:
     # If a node stops reporting, Kubernetes changes the condition Ready of its pods and leaves the others as they were.
-    others = {condition["status"] for kind, condition in conditions(pod).items() if kind != "Ready"}
-    return has_condition(pod, "ContainersReady") and not has_condition(pod, "Ready") and others == {"True"}
+    gates = [each["conditionType"] for each in lookup(pod, "spec", "readinessGates") or []]
+    return not has_condition(pod, "Ready") and all(has_condition(pod, kind) for kind in ("ContainersReady", *gates))
 
 
 def _why_cut_off(pod: Object) -> str:
