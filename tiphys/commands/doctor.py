@@ -68,8 +68,8 @@ def doctor(
 ) -> None:
     """Check that a cluster meets Tiphys's requirements.
 
-    The command suggests a fix for each problem. It changes nothing, except that it runs one short-lived pod from the
-    step image. S3 is tested with the settings in the Secret tiphys-s3, or with the --s3 options.
+    The command suggests a fix for each problem. It runs one short-lived pod from the step image, and writes and deletes
+    a few small objects. S3 is tested with the settings in the Secret tiphys-s3, or with the --s3 options.
 
     Exit codes: 0 no problems, 30 warnings, 31 errors.
     """
@@ -100,7 +100,15 @@ def _examine(
     """Check the existing installation, or the one that an install with these options would create."""
     from itertools import chain
 
-    from tiphys.doctor import check_argo, check_notifications, check_parts, check_quota, check_step_image
+    from tiphys.doctor import (
+        check_argo,
+        check_bucket,
+        check_images,
+        check_notifications,
+        check_parts,
+        check_quota,
+        check_step_image,
+    )
     from tiphys.doctor import run as checks
     from tiphys.install import existing, instance, pack, plan, selection
 
@@ -122,11 +130,13 @@ def _examine(
         installed = check_step_image.of([*found.objects, *check_parts.installed_accounts(kube)])
         image = check_step_image.of(objects) if requested.step_image or requested.pull_secret else installed
         image = image or check_step_image.of(objects)
+        yield from check_images.unpublished(kube, image)
         if image and not skip_image and plan.has_namespace(kube):
             yield check_step_image.check(kube, image)
 
     results = chain(
         checks.examine(kube, objects, s3, rights=not found.helm_release),
+        check_bucket.check(kube, s3),
         check_parts.check(kube, found, events=options.events),
         check_argo.check_installed(found.objects, options.instance_id),
         check_quota.check(

@@ -315,12 +315,14 @@ def _check_cluster(kube: Kube, objects: list[dict[str, Any]], s3: S3 | None, the
     Raises:
         ToolError: The install would fail, or would wait for something that cannot become ready.
     """
+    from tiphys.doctor import check_images, check_step_image
     from tiphys.doctor.check_parts import repository
     from tiphys.doctor.findings import ERROR, OK
     from tiphys.doctor.run import examine
     from tiphys.install.bus import needs_default_class
 
     results = [*examine(kube, objects, s3), *(() if s3 else repository(kube, objects))]
+    results += check_images.unpublished(kube, check_step_image.of(objects))
     for result in results:
         if result.level != OK:
             _print_finding(result.for_namespace(kube.namespace))

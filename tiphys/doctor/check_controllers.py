@@ -94,7 +94,13 @@ def check(kube: Kube, part: Upstream, found: Controllers) -> Finding:
             fixed = ".".join(map(str, max(problem.fixed for problem in problems)))
             effects = "; ".join(problem.effect for problem in problems)
             return Finding(name, WARNING, f"{location}: {effects}", (f"upgrade it to {fixed} or later",))
-    return Finding(name, OK, location)
+    return Finding(name, OK, location + _untested(part, installed))
+
+
+def _untested(part: Upstream, installed: upstream.Version | None) -> str:
+    tested = upstream.parsed(part.version) or ()
+    is_newer = installed is not None and installed[:2] > tested[:2]
+    return f"; series after {part.version} are untested" if is_newer else ""
 
 
 def _workloads(kube: Kube, part: Upstream) -> tuple[list[Object], list[str]]:

@@ -12,16 +12,18 @@ from steps.clients.s3 import gateway
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.retry import ObjectUnreadable, is_denied, translate_errors
-from steps.clients.s3.settings import CONFIG_MAP, SECRET, Settings
+from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings
 from steps.core.errors import BadParameters, StepError
 from tiphys.clients.objects import Kube
 from tiphys.clients.s3 import open_bucket, settings_of
+from tiphys.clients.secret_names import secret_name
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
 from tiphys.errors import Forbidden, NotFound, ToolError
 from tiphys.install.credentials import S3
 
 _CLUSTER_DOMAINS = (".svc", ".svc.cluster.local", ".cluster.local")
 _TYPE_LABEL, _PARAMETER = "workflows.argoproj.io/configmap-type", "Parameter"
+_ARGO_KEYS = ("accessKey", "secretKey", "sessionToken")
 _VOLUME = "backups go to a volume, which is no disaster recovery; copy it off-site with rclone (docs/backup-volume.md)"
 _INSTALL_COMMAND = (
     "AWS_ACCESS_KEY_ID=... AWS_SECRET_ACCESS_KEY=... \\",
@@ -35,7 +37,7 @@ def check(kube: Kube, s3: S3 | None) -> Finding:  # noqa: C901
         return Finding("s3", WARNING, _VOLUME)
     config_map = _config_map(kube)
     try:
-        settings = _with_prefix(s3.settings(), config_map) if s3 else settings_of(kube)
+        settings = settings_to_check(kube, s3)
     except Forbidden as error:
         if "pods" in error.message:
             return Finding("s3", WARNING, error.message, (_VOLUME,))
@@ -91,12 +93,33 @@ def _config_map(kube: Kube) -> Object:
     return wanted
 
 
-def _with_prefix(settings: Settings, config_map: Object) -> Settings:
-    environment = {"S3_BUCKET": settings.bucket, "S3_PREFIX": (config_map.get("data") or {}).get("s3-prefix", "")}
+def settings_to_check(kube: Kube, s3: S3 | None) -> Settings:
+    """Return the settings that the steps have, or will have after an install with `s3`."""
+    if s3 is None:
+        settings = settings_of(kube)
+        _require_exact_keys(kube)
+        return settings
+    data = _config_map(kube).get("data") or {}
+    environment = {each.name: data.get(each.key, "") for each in VARIABLES if each.origin == CONFIG_MAP}
     try:
-        return replace(settings, prefix=Settings.read(environment).prefix)
+        tuned = Settings.read({"S3_BUCKET": s3.bucket, **environment})
     except BadParameters as error:
         raise ToolError(str(error)) from error
+    return replace(
+        s3.settings(), prefix=tuned.prefix, write=tuned.write, checksum=tuned.checksum, path_style=tuned.path_style
+    )
+
+
+def _require_exact_keys(kube: Kube) -> None:
+    """The steps ignore white space around a key, but Argo signs its uploads with it."""
+    name = secret_name(kube, SECRET)
+    values = kube.secret(name)
+    padded = [key for key in _ARGO_KEYS if key in values and values[key] != values[key].strip()]
+    if padded:
+        raise ToolError(
+            f"Secret {name} has a line break or spaces around {' and '.join(padded)}, so Argo cannot upload reports. "
+            "Create it again with --from-env-file, as in docs/s3.md"
+        )
 
 
 def _note_on_unprefixed(bucket: Bucket) -> tuple[str, ...]:

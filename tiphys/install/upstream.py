@@ -102,7 +102,7 @@ EVENTS = Upstream(
 MYSQL = Upstream(
     name="MySQL Operator",
     check_prefix="operator",
-    version="9.1.0-2.2.2",
+    version="9.3.0-2.2.4",
     oldest=(8, 4),
     namespace="mysql-operator",
     images=("community-operator", "enterprise-operator", "mysql-operator"),
@@ -110,9 +110,9 @@ MYSQL = Upstream(
     api="mysql.oracle.com/v2",
     kinds=("InnoDBCluster", "MySQLBackup"),
     install_commands=(
-        "kubectl apply -f https://raw.githubusercontent.com/mysql/mysql-operator/9.1.0-2.2.2/deploy/deploy-crds.yaml",
+        "kubectl apply -f https://raw.githubusercontent.com/mysql/mysql-operator/9.3.0-2.2.4/deploy/deploy-crds.yaml",
         "kubectl apply -f "
-        "https://raw.githubusercontent.com/mysql/mysql-operator/9.1.0-2.2.2/deploy/deploy-operator.yaml",
+        "https://raw.githubusercontent.com/mysql/mysql-operator/9.3.0-2.2.4/deploy/deploy-operator.yaml",
     ),
 )
 ALL = (WORKFLOWS, EVENTS, MYSQL)
