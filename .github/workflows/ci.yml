@@ -18,9 +18,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180  # A release runs make test-all here.
     # Debian, because the tests take MySQL from Debian's packages. --init reaps the servers that drills kill.
+    # A network partition needs pidfd_getfd, which Docker allows only with SYS_PTRACE.
     container:
       image: python:3.11-bookworm
-      options: --init
+      options: --init --cap-add SYS_PTRACE
     steps:
       - uses: actions/checkout@v5
         with:

@@ -13,16 +13,21 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The operator that `make cluster` installs supports MySQL up to 9.1.0.
+        # The operator that `make cluster` installs supports MySQL up to 9.3.0.
         include:
           - {tier: main, versions: 8.4.3}
-          - {tier: full, versions: 9.1.0}
+          - {tier: full, versions: 9.3.0}
     runs-on: ubuntu-24.04
     timeout-minutes: 350
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - name: Unload the AppArmor profile of the runner's MySQL, which would also confine the servers in kind
+        run: |
+          if sudo grep -q mysqld /sys/kernel/security/apparmor/profiles; then
+            sudo apparmor_parser -R /etc/apparmor.d/usr.sbin.mysqld
+          fi
       - run: make cluster
       - run: make e2e KUBECONFIG="$HOME/.kube/config" DRAIN=yes TIER=${{ matrix.tier }} VERSIONS=${{ matrix.versions }}
       - name: Show the table of results

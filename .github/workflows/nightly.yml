@@ -19,7 +19,7 @@ jobs:
     # The same container as in ci.yml.
     container:
       image: python:3.11-bookworm
-      options: --init
+      options: --init --cap-add SYS_PTRACE
     steps:
       - uses: actions/checkout@v5
         with:

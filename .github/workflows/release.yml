@@ -1,5 +1,6 @@
 # The tag vX.Y.Z publishes the step image for amd64 and arm64 as ghcr.io/OWNER/step:X.Y.Z (the tag that the manifests
-# use) and :vX.Y.Z, and then the Helm chart as oci://ghcr.io/OWNER/charts/tiphys, version X.Y.Z.
+# use) and :vX.Y.Z, and then the Helm chart as oci://ghcr.io/OWNER/charts/tiphys, version X.Y.Z. The GitHub release
+# gets the wheel and the rendered kit. The image and those files have attestations of their provenance.
 name: Release
 
 on:
@@ -70,9 +71,11 @@ jobs:
   publish:
     needs: image
     runs-on: ubuntu-24.04
-    timeout-minutes: 10
+    timeout-minutes: 20
     permissions:
-      contents: read
+      contents: write
+      id-token: write
+      attestations: write
       packages: write
     steps:
       - uses: actions/checkout@v5
@@ -81,14 +84,22 @@ jobs:
       - uses: azure/setup-helm@v4
         with:
           version: v4.2.0
-      - name: Package the chart, with this owner's image as its default
+      - name: Make this owner's image the default
         run: |
-          sed -i "s|repository: ghcr.io/tiphys/step$|repository: ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/step|" \
-            charts/tiphys/values.yaml
+          git grep -lzF ghcr.io/tiphys/step -- charts manifests steps tiphys workflows |
+            xargs -0 sed -i "s|ghcr.io/tiphys/step|ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/step|g"
+      - name: Build the wheel and the kit
+        run: |
+          make setup
+          .venv/bin/uv build --wheel --no-build-isolation
+          kubectl kustomize manifests/kit >"dist/tiphys-kit-${GITHUB_REF_NAME#v}.yaml"
+      - name: Package the chart
+        run: |
           cp LICENSE charts/tiphys/
           helm lint --strict charts/tiphys
           helm package charts/tiphys
       - name: Publish the image for both architectures
+        id: image
         env:
           TOKEN: ${{ secrets.GITHUB_TOKEN }}
         run: |
@@ -97,10 +108,25 @@ jobs:
           version="${GITHUB_REF_NAME#v}"
           docker buildx imagetools create --tag "$image:$version" --tag "$image:v$version" \
             "$image:$version-amd64" "$image:$version-arm64"
-          docker buildx imagetools inspect "$image:$version"
+          digest=$(docker buildx imagetools inspect "$image:$version" --format '{{json .Manifest}}' | jq -r .digest)
+          printf 'name=%s\ndigest=%s\n' "$image" "$digest" >>"$GITHUB_OUTPUT"
+      - uses: actions/attest-build-provenance@v3
+        with:
+          subject-name: ${{ steps.image.outputs.name }}
+          subject-digest: ${{ steps.image.outputs.digest }}
+          push-to-registry: true
+      - uses: actions/attest-build-provenance@v3
+        with:
+          subject-path: |
+            dist/tiphys-*
+            tiphys-*.tgz
       - name: Publish the chart
         env:
           TOKEN: ${{ secrets.GITHUB_TOKEN }}
         run: |
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           helm push "tiphys-${GITHUB_REF_NAME#v}.tgz" "oci://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
+      - name: Create the release
+        env:
+          GH_TOKEN: ${{ secrets.GITHUB_TOKEN }}
+        run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." dist/tiphys-* tiphys-*.tgz

@@ -31,6 +31,8 @@ The cluster and its S3 server are ready. Next:
   export AWS_SECRET_ACCESS_KEY=$(kubectl -n {S3} get secret s3 -o jsonpath='{{.data.ROOT_SECRET_KEY}}' | base64 -d)
   tiphys install --s3-bucket tiphys --s3-endpoint http://s3.{S3}.svc:7070 --s3-region us-east-1
 To delete the cluster: kind delete cluster --name {NAME}"""
+APPARMOR_PROFILE = Path("/etc/apparmor.d/usr.sbin.mysqld")
+"""The profile of the host's MySQL also confines the servers in kind's nodes (kubernetes-sigs/kind#1179)."""
 _NEEDED = {
     "docker": "https://docs.docker.com/engine/install/",
     "kind": "https://kind.sigs.k8s.io/docs/user/quick-start/#installation",
@@ -67,6 +69,9 @@ def main() -> None:
         "--print", action="store_true", dest="only_print", help="print the commands without running them"
     )
     only_print = parser.parse_args().only_print
+    if APPARMOR_PROFILE.exists():
+        cure = f"sudo apparmor_parser -R {APPARMOR_PROFILE}"
+        print(f"Warning: an AppArmor profile may keep MySQL from starting. To unload it, run: {cure}", file=sys.stderr)
     image = f"{images.STEP}:{version('tiphys')}"
     with tempfile.TemporaryDirectory() as folder:
         config = Path(folder) / "kind.yaml"

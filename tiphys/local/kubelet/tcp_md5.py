@@ -30,7 +30,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 NO_PERMISSION = (
     "this user is not permitted to access the pod's processes (pidfd_getfd: {error}); run the platform as root, or "
-    "run `sysctl -w kernel.yama.ptrace_scope=0`"
+    "run `sysctl -w kernel.yama.ptrace_scope=0`. A Docker container needs `--cap-add SYS_PTRACE`"
 )
 NOT_SUPPORTED = (
     "this kernel does not support TCP-MD5 (setsockopt TCP_MD5SIG_EXT: {error}); CONFIG_TCP_MD5SIG is required"
