@@ -57,6 +57,7 @@ nav:
       - install.md
       - helm.md
       - kustomize.md
+      - platforms.md
       - teams.md
       - s3.md
       - backup-volume.md

@@ -17,8 +17,8 @@ _UNCLAIMED = "ghcr.io/tiphys/"
 
 def unpublished(kube: Kube, step: StepImage | None) -> Iterator[Finding]:
     """Warn about the default image name. The local platform pulls nothing."""
-    if step and step.image.startswith(_UNCLAIMED) and kube.where.platform is None:
-        text = f"this project has not published {step.image}; whoever does could read your databases and backups"
+    if step and step.name.startswith(_UNCLAIMED) and kube.where.platform is None:
+        text = f"this project has not published {step.name}; whoever does could read your databases and backups"
         fix = ("build the image, push it to your registry, and pass --step-image; see docs/install.md",)
         yield Finding("image-name", WARNING, text, fix)
 

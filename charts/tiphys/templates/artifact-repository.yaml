@@ -27,7 +27,7 @@
 {{- end }}
 {{- $settings := $.Values.settings | default dict }}
 {{- $pathStyle := get $settings "s3-path-style" | include "tiphys.string" | trim | lower }}
-{{- with get (dict "on" "path" "off" "virtual-hosted") $pathStyle }}
+{{- with get (dict "on" "path" "true" "path" "off" "virtual-hosted" "false" "virtual-hosted") $pathStyle }}
   {{- $_ := set $s3 "addressingStyle" . }}
 {{- end }}
 {{- $encryption := get $settings "s3-server-side-encryption" | toString | trim }}

@@ -221,6 +221,12 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_INSTALLATION_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: installation-id
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -460,6 +466,12 @@ spec:
               configMapKeyRef:
                 name: tiphys-settings
                 key: s3-prefix
+                optional: true
+          - name: TIPHYS_INSTALLATION_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: installation-id
                 optional: true
         image: ghcr.io/tiphys/step:0.7.0
         resources:

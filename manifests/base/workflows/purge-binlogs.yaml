@@ -208,6 +208,12 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_INSTALLATION_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: installation-id
+                optional: true
           - name: TIPHYS_CAN_ASK
             value: '{{inputs.parameters.can-ask}}'
           - name: TIPHYS_APPROVED_AT

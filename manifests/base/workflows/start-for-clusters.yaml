@@ -180,6 +180,12 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_INSTALLATION_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: installation-id
+                optional: true
           - name: TIPHYS_RUNBOOK
             value: start-for-clusters
         image: ghcr.io/tiphys/step:0.7.0

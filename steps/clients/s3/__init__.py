@@ -2,7 +2,8 @@
 
 Listings
     A listing has each key after its start key once, in key order. Only the last page is shorter than its limit. An
-    ETag may be empty, and is not a checksum.
+    ETag may be empty, and is not a checksum. A start key or a limit needs a prefix under which no folder's name begins
+    with another's, because MinIO and SeaweedFS misplace `a-b/` beside `a/`.
 Writes
     The server checks a digest of each write. Of several `put_new` calls for one key, exactly one content wins.
 Deletions

@@ -196,11 +196,17 @@ class Bucket(Layered):
     def entries(self, prefix: str, after: str = "", limit: int = 0) -> Iterator[Any]:
         """Yield the server's entries for this layer's objects, in its order, until at least `limit` have come."""
         start = self.full_key(after) if after else ""
-        arguments: dict[str, Any] = {"StartAfter": start} if start else {}
+        is_sorted = self._supports.get("order", True)
+        limit = limit if is_sorted else 0
+        arguments: dict[str, Any] = {"StartAfter": start} if start and is_sorted else {}
         if limit:
             arguments["MaxKeys"] = limit
         seen: set[str] = set()
         for page in self._pages(prefix, arguments):
+            if is_sorted and _is_from_rclone(page):
+                self._supports["order"] = False
+                yield from self.entries(prefix, after)
+                return
             # In a versioned bucket, SeaweedFS also returns the start key.
             entries = [each for each in page.get("Contents", []) if each["Key"] > start]
             yield from entries
@@ -239,6 +245,16 @@ class Bucket(Layered):
         key = self.full_key(key)
         with suppress(ObjectNotFound):  # Google Cloud Storage answers NoSuchKey.
             with_retries(f"delete {key}", self.name, lambda: self.client.delete_object(Bucket=self.name, Key=key))
+
+
+def _is_from_rclone(page: Any) -> bool:
+    """Recognize a server that lists by time, so that only a whole listing can show which keys follow another.
+
+    It calls itself AmazonS3, but its host ID is the request ID four times.
+    """
+    metadata = page.get("ResponseMetadata", {})
+    request = metadata.get("RequestId", "").encode()
+    return bool(request) and metadata.get("HostId") == base64.b64encode(request * 4).decode()
 
 
 def _end_of(page: Any) -> str:

@@ -18,11 +18,13 @@ from typing import Any
 from steps.clients.s3.bucket import MAX_KEYS, Bucket
 from steps.clients.s3.parallel import map_ahead
 from steps.clients.s3.retry import ObjectNotFound, error_code, is_unsupported, with_retries
+from steps.core.documents import lookup
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 
 CONCURRENCY = 16
 """Maximum number of concurrent single-object deletions."""
+_FIRST_YEAR = 2020
 
 
 @dataclass(frozen=True)
@@ -85,11 +87,12 @@ def list_uploads(bucket: Bucket, prefix: str) -> list[OpenUpload]:
 
     def attempt() -> list[OpenUpload]:
         paginator = bucket.client.get_paginator("list_multipart_uploads")
-        return [
-            _open_upload(bucket, item, prefix)
-            for page in paginator.paginate(Bucket=bucket.name, Prefix=bucket.full_key(prefix))
-            for item in page.get("Uploads", [])
-        ]
+        full_prefix = bucket.full_key(prefix)
+        pages = list(paginator.paginate(Bucket=bucket.name, Prefix=full_prefix))
+        if lookup(pages[0], "ResponseMetadata", "HTTPHeaders", "server") == "MinIO":  # It takes a prefix for a key.
+            pages = list(paginator.paginate(Bucket=bucket.name))
+        items = (item for page in pages for item in page.get("Uploads", []))
+        return [_open_upload(bucket, item, prefix) for item in items if item["Key"].startswith(full_prefix)]
 
     with _housekeeping():
         return with_retries(f"list uploads of {prefix}", bucket.name, attempt)
@@ -110,7 +113,9 @@ def _housekeeping() -> Iterator[None]:
 
 def _open_upload(bucket: Bucket, item: Any, prefix: str) -> OpenUpload:
     key = bucket.relative_key(item["Key"], prefix)
-    begun = item.get("Initiated") or _time_of_parts(bucket, item)  # SeaweedFS omits the field.
+    begun = item.get("Initiated")
+    if begun is None or begun.year < _FIRST_YEAR:  # SeaweedFS omits the field, and moto sends a constant.
+        begun = _time_of_parts(bucket, item)
     return OpenUpload(key, str(item["UploadId"]), begun or server_time(bucket), is_dated=begun is not None)
 
 

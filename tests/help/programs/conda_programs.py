@@ -14,11 +14,14 @@ from tiphys.local.mysql.installation import MySQL, distribution
 from tiphys.local.process.settings import cache_folder
 
 PACKAGES = {
+    "actionlint": ("actionlint", "1.7.12"),
+    "garage": ("garage", "2.2.0"),
     "helm": ("kubernetes-helm", "4.2.0"),
     "kubectl": ("kubernetes-client", "1.34.3"),
     "mc": ("minio-client", "2025.08.13.08.35.41"),
     "minio": ("minio-server", "2025.01.20.14.49.07"),
     "rclone": ("rclone", "1.73.3"),
+    "weed": ("seaweedfs", "4.18"),
 }
 """The package that contains each program, and its version."""
 _WITH_RATTLER = """

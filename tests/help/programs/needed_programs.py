@@ -65,6 +65,12 @@ def require(program: str) -> str:
     pytest.fail(f"{missing}. {remedy} {ADVICE}", pytrace=False)
 
 
+def on_demand(program: str) -> str:
+    """Like `require`, but first install a program that `make test` does not need."""
+    install([program])
+    return require(program)
+
+
 def install(programs: Sequence[str]) -> int:
     """Install the missing programs at the same time, and return the exit code."""
     missing = [program for program in programs if not find(program)]

@@ -233,6 +233,12 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_INSTALLATION_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: installation-id
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -464,6 +470,12 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_INSTALLATION_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: installation-id
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -692,6 +704,12 @@ spec:
               configMapKeyRef:
                 name: tiphys-settings
                 key: s3-prefix
+                optional: true
+          - name: TIPHYS_INSTALLATION_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: installation-id
                 optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:

@@ -316,6 +316,12 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_INSTALLATION_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: installation-id
+                optional: true
           - name: TIPHYS_CAN_ASK
             value: '{{inputs.parameters.can-ask}}'
           - name: TIPHYS_APPROVED_AT
@@ -551,6 +557,12 @@ spec:
               configMapKeyRef:
                 name: tiphys-settings
                 key: s3-prefix
+                optional: true
+          - name: TIPHYS_INSTALLATION_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: installation-id
                 optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
@@ -837,6 +849,12 @@ spec:
               configMapKeyRef:
                 name: tiphys-settings
                 key: s3-prefix
+                optional: true
+          - name: TIPHYS_INSTALLATION_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: installation-id
                 optional: true
           - name: TIPHYS_CAN_ASK
             value: '{{inputs.parameters.can-ask}}'

@@ -10,6 +10,7 @@ from botocore.exceptions import ClientError
 from steps.backups.catalog.listing import read_catalog
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_page, list_uploads
+from steps.clients.s3.retry import translate_errors
 from steps.core.errors import StepError
 
 NOW = datetime(2027, 1, 9, tzinfo=UTC)
@@ -93,3 +94,33 @@ def test_deleting_a_missing_object_succeeds():
     bucket_with(delete_object=failing("NoSuchKey")).delete("a")
     with pytest.raises(StepError, match="NoSuchBucket"):
         bucket_with(delete_object=failing("NoSuchBucket")).delete("a")
+
+
+def message_for(code, status=403, text="", operation="GetObject", **fields):
+    response = {"Error": {"Code": code, "Message": text}, "ResponseMetadata": {"HTTPStatusCode": status}, **fields}
+    with pytest.raises(StepError) as raised, translate_errors("read a", "bucket"):
+        raise ClientError(response, operation)
+    return str(raised.value)
+
+
+def test_hint_for_a_denial_names_the_keys_as_garage_needs():
+    assert "`secretKey`" in message_for("AccessDenied")
+
+
+def test_empty_message_of_ceph_is_left_out():
+    assert "None" not in message_for("NoSuchBucket", 404, None)
+
+
+def test_denial_by_sts_advises_the_trust_policy():
+    assert "trust policy" in message_for("AccessDenied", operation="AssumeRoleWithWebIdentity")
+
+
+def test_bucket_that_is_only_read_is_not_advised_to_allow_deletions():
+    message = message_for("AccessDenied", TiphysSecret="offsite", TiphysReadOnly=True)
+    assert "kms:Decrypt" in message and "Secret offsite" in message and "delete" not in message
+
+
+def test_truncated_listing_that_cannot_continue_is_explained():
+    client = SimpleNamespace(list_objects_v2=lambda **_: {"IsTruncated": True})
+    with pytest.raises(StepError, match="does not say where it continues"):
+        Bucket(client, "bucket").keys("a/")
