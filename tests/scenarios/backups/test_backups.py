@@ -199,6 +199,7 @@ def test_valid_backup_passes_verification_and_the_scratch_cluster_is_deleted(
 def test_prune_removes_the_older_backup_and_keeps_the_newest(platform: Platform, demo: str, backup: Backup) -> None:
     rules = {"keep_last": 1, "keep_daily": 0, "keep_weekly": 0, "keep_monthly": 0}
     done = platform.succeeds("prune-backups", cluster=demo, dry_run="false", **rules)
+    assert "report.json" in platform.tiphys("report", done.name, f"--out={platform.home / 'pruned'}").stdout
     listed = json.loads(platform.tiphys("backups", "list", "--cluster", demo, "-o", "json").stdout)["backups"]
     names = [item["name"] for item in listed]
     assert backup.name in names and backup.older not in names, done.outputs["plan"]

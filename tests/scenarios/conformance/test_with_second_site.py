@@ -56,6 +56,13 @@ class SecondSite:
         self.subject.kube.label("innodbclusters", self.subject.name, {"tiphys.dev/binlogs": "on"})
         self.platform.run_schedule("schedule-binlogs")
 
+    def move_primary_away(self):
+        """A drill refuses to drain the node of the standby's only server."""
+        [standby] = self.subject.kube.servers(self.standby.name)
+        servers = self.subject.kube.servers(self.subject.name)
+        elsewhere = next(pod for pod in servers if pod["spec"]["nodeName"] != standby["spec"]["nodeName"])
+        self.source.succeeds("switch-primary", to=elsewhere["metadata"]["name"])
+
     def mirrors(self):
         return read_statuses(self.subject.bucket, self.platform.namespace, self.subject.name).values()
 
@@ -133,6 +140,8 @@ def test_second_site_is_equal_or_says_that_it_is_not(subject, second_site_of, ca
     subject.kube.label("innodbclusters", subject.name, {JOIN_GUARD: "on"})
     runs = ComparedRuns(second_site_of(subject))
     runs.second_site.start_runs()
+    if "node-drain-drill" in runbooks_of([case]):
+        runs.second_site.move_primary_away()
     with runs.cleanup:
         CASES[case](runs)
 

@@ -4,7 +4,7 @@ import pytest
 
 from tests.help.scenarios.platform_run import older_version
 from tests.scenarios.conformance import busy_cases
-from tests.scenarios.conformance.busy_runs import BusyRuns
+from tests.scenarios.conformance.busy_runs import RUN_SECONDS, BusyRuns
 from tests.scenarios.conformance.conformance_situations import QUICK_DRILL
 from tests.scenarios.e2e import portable_cases
 from tests.scenarios.e2e.deployed_cluster import SEED
@@ -34,6 +34,21 @@ def test_prune_backups(backup_key, runs, subject):
     older, newer = (runs.platform.succeeds("backup", cluster=subject.name).outputs["backup"] for _ in range(2))
     runs.platform.succeeds("prune-backups", cluster=subject.name, max_count=1, dry_run=False)
     assert subject.bucket.keys(f"backups/{newer}/") and not subject.bucket.keys(f"backups/{older}/")
+
+
+IMPOSSIBLE = {
+    "set-config": {"settings": "innodb_flush_method=nonsense"},
+    "set-resources": {"cpu": 4000, "pending-timeout-seconds": 5},
+}
+
+
+@pytest.mark.parametrize("runbook", IMPOSSIBLE)
+def test_server_that_cannot_start_is_rolled_back(runs, platform, subject, runbook):
+    before = subject.kube.cluster(subject.name)["spec"]
+    with runs.beside_application([each.pod for each in subject.wait_until_healthy().secondaries]):
+        done = platform.run(runbook, RUN_SECONDS, cluster=subject.name, **IMPOSSIBLE[runbook])
+    assert done.phase == "Failed" and "was rolled back" in " ".join(platform.logs(done).split()), platform.logs(done)
+    assert subject.kube.cluster(subject.name)["spec"] == before and not subject.lock()
 
 
 def test_freeze(runs_on_new_cluster, version):

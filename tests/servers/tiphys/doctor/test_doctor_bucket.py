@@ -13,14 +13,15 @@ from steps.core.errors import StepError
 from tests.help.local.apiserver import object_of
 from tests.help.programs.needed_programs import require
 from tests.help.s3.faults import bucket_of
+from tests.help.s3.second_bucket import secret_values
 from tests.help.s3.servers import s3_service
-from tests.help.tiphys.controller_objects import put
 from tests.help.tiphys.local_install import kube as kube  # Imported as a pytest fixture.
 from tests.help.tiphys.local_install import settings as settings  # Imported as a pytest fixture.
 from tiphys.doctor import check_cluster, check_images, check_s3
 from tiphys.doctor.check_bucket import exercise
 from tiphys.doctor.check_step_image import StepImage
 from tiphys.install.images import STEP
+from tiphys.local.api.object_store import ArtifactStore
 
 pytestmark = pytest.mark.variation
 
@@ -48,6 +49,13 @@ def test_bucket_that_forbids_overwriting_is_explained(tmp_path):
     assert "retention policy" in overwriting.text and "runs/.doctor-" in leftovers.fix[0]
 
 
+def test_local_uploader_trusts_the_same_private_ca(tmp_path):
+    with s3_service("minio", tmp_path) as service, closing(bucket_of(given := service.new_bucket())) as bucket:
+        store = ArtifactStore.from_secret({"stringData": secret_values(given)})
+        store.client().put_object(Bucket=store.bucket, Key="report", Body=b"a")
+        assert store.endpoint.startswith("https:") and bucket.get("report") == b"a"
+
+
 def test_without_keys_the_requests_are_said_to_be_untested():
     [finding] = exercise(Settings("bucket", "http://127.0.0.1:1"))
     assert "were not tested" in finding.text
@@ -64,7 +72,7 @@ def test_without_keys_the_requests_are_said_to_be_untested():
 def test_secret_that_argo_cannot_use_is_an_error(kube, request, monkeypatch, keys, text):
     monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
     secret = object_of("Secret", "tiphys-s3", stringData={"bucket": "bucket", "endpoint": "http://127.0.0.1:1", **keys})
-    put(kube, secret)
+    kube.create(secret)
     request.addfinalizer(lambda: kube.delete(secret))
     finding = check_s3.check(kube, None)
     assert finding.level == "error" and text in finding.text and "hidden" not in finding.text
@@ -72,8 +80,8 @@ def test_secret_that_argo_cannot_use_is_an_error(kube, request, monkeypatch, key
 
 def test_printed_command_keeps_the_id_after_a_certificate_is_renewed(kube, tmp_path, monkeypatch):
     bundle = "-----BEGIN CERTIFICATE-----\nsigner\n-----BEGIN CERTIFICATE-----\ningress\n"
-    put(kube, object_of("ConfigMap", "kube-root-ca.crt", data={"ca.crt": bundle}))
-    put(kube, object_of("ConfigMap", "tiphys-settings", data={"drills": "on"}))
+    kube.create(object_of("ConfigMap", "kube-root-ca.crt", data={"ca.crt": bundle}))
+    kube.create(object_of("ConfigMap", "tiphys-settings", data={"drills": "on"}))
     [finding] = check_cluster.installation_id(kube)
     subprocess.run([require("kubectl"), *shlex.split(finding.fix[1])[1:]], check=True)
     assert not list(check_cluster.installation_id(kube))

@@ -33,7 +33,7 @@ def pod(ordinal: int, container: Pod | None = None, since: float = 20, **conditi
     found = [{"type": kind, "status": status, "lastTransitionTime": ago(since)} for kind, status in statuses.items()]
     return {
         "metadata": {"name": f"demo-{ordinal}"},
-        "spec": {"nodeName": f"node{ordinal}"},
+        "spec": {"nodeName": f"node{ordinal}", "readinessGates": [{"conditionType": "Gate"}] * ("Gate" in conditions)},
         "status": {"conditions": found, "containerStatuses": [server]},
     }
 
