@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 _RUNS = {"submit", "trigger", "import", "resume", "stop", "terminate", "undelivered", "notify test"}
-ON_CLUSTER = _RUNS | {"doctor", "install", "uninstall"}
+ON_CLUSTER = _RUNS | {"doctor", "install", "uninstall", "backups keep", "backups release"}
 ON_PLATFORM = {"demo", "up", "down"}
 
 

@@ -1,10 +1,11 @@
-"""``tiphys backups list`` and ``show``: the backups in the bucket, their age, verification and retention."""
+"""``tiphys backups``: the backups in the bucket, their age, verification and retention."""
 
 from __future__ import annotations
 
 import json
 import sys
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -39,7 +40,7 @@ endpoint_option = click.option(
 
 @click.group()
 def backups() -> None:
-    """List backups, or show one."""
+    """List, show, keep or release backups."""
 
 
 @backups.command("list")
@@ -64,6 +65,7 @@ def list_backups(
         COLUMNS,
         backup_rows,
         base_lines,
+        keep_lines,
         omitted_lines,
         total_line,
         unfinished_lines,
@@ -123,14 +125,16 @@ def list_backups(
             if backup.name in spans
         ]
         click.echo("\n" + "\n".join(table(rows, list(rows[0]))))
-    if bases := base_lines(finished):
-        click.echo("\nBases of the differentials:\n" + "\n".join(bases))
-    if omitted := omitted_lines(finished):
-        click.echo("\nBroken views that were omitted:\n" + "\n".join(omitted))
-    if unfinished:
-        click.echo("\nUnfinished backups:\n" + "\n".join(unfinished_lines(catalog, unfinished)))
-    if unreadable:
-        click.echo("\nUnreadable backups:\n" + "\n".join(unreadable_lines(unreadable)))
+    sections = {
+        "Kept on request": keep_lines(finished),
+        "Bases of the differentials": base_lines(finished),
+        "Broken views that were omitted": omitted_lines(finished),
+        "Unfinished backups": unfinished_lines(catalog, unfinished),
+        "Unreadable backups": unreadable_lines(unreadable),
+    }
+    for title, lines in sections.items():
+        if lines:
+            click.echo("\n".join(["", f"{title}:", *lines]))
 
 
 @backups.command("show")
@@ -190,6 +194,50 @@ def show_backup(
         _print({**values_of(backup, decision), **more, "recoverable": span_values(span)}, output)
 
 
+@backups.command("keep")
+@click.argument("name")
+@click.option("--days", type=click.IntRange(1, 36500), default=30, show_default=True, help="Days from now.")
+@click.option("--note", metavar="TEXT", help="Why the backup is kept. [default: its current note]")
+@endpoint_option
+@cluster_options
+def keep(cluster: Cluster, name: str, days: int, note: str | None, endpoint: str | None) -> None:
+    """Keep backup NAME, whatever the retention rules say."""
+    from steps.backups.catalog.keep import keep_backup
+
+    with _open_backup(cluster, name, endpoint) as (bucket, backup):
+        current_note = backup.keep.note if backup.keep else ""
+        request = keep_backup(bucket, name, backup.namespace, days, current_note if note is None else note)
+    click.echo(f"{name} is {request}")
+
+
+@backups.command("release")
+@click.argument("name")
+@endpoint_option
+@cluster_options
+def release(cluster: Cluster, name: str, endpoint: str | None) -> None:
+    """Let the retention rules apply to backup NAME again."""
+    from steps.backups.catalog.keep import release_backup
+
+    with _open_backup(cluster, name, endpoint) as (bucket, _):
+        was_kept = release_backup(bucket, name)
+    click.echo(f"The retention rules apply to {name} again." if was_kept else f"{name} was not kept on request.")
+
+
+@contextmanager
+def _open_backup(cluster: Cluster, name: str, endpoint: str | None) -> Iterator[tuple[Bucket, Backup]]:
+    from steps.backups.catalog.listing import read_catalog
+    from tiphys.clients.location import location_of, open_location
+
+    with open_location(cluster, location_of(cluster, None, None), endpoint) as bucket:
+        catalog = read_catalog(bucket, installation=_installation(cluster))
+        backup = next((each for each in catalog.backups if each.name == name), None)
+        if backup is None:
+            raise ToolError(_explain_missing(catalog, name, None))
+        if backup.namespace != cluster.namespace:
+            raise ToolError(f"{name} belongs to another namespace; add -n {backup.namespace}")
+        yield bucket, backup
+
+
 def _spans(bucket: Bucket, finished: list[Backup]) -> dict[str, Span]:
     """Return each backup's point-in-time recovery period. If the binlog archive is unreadable, only print a warning."""
     from steps.core.errors import StepError
@@ -242,7 +290,7 @@ def _explain_missing(catalog: Catalog, name: str, source_cluster: str | None) ->
     if name in {backup.name for backup in catalog.unfinished}:
         return f"backup {name} cannot be restored, because it was never finished (it has no tiphys.json)"
     names = [backup.name for backup in catalog.backups if source_cluster in (None, backup.cluster)][:5]
-    requested = f"{name} backup of {source_cluster}" if name == "latest" else f"backup {name}"
+    requested = f"{name} backup of {source_cluster}" if name == "latest" and source_cluster else f"backup {name}"
     return f"there is no {requested}; the newest backups are: {', '.join(names) or 'none'}"
 
 

@@ -90,6 +90,15 @@ def base_lines(backups: Sequence[Backup]) -> list[str]:
         for backup in backups
         if backup.base
     ]
+    return _indented(lines)
+
+
+def keep_lines(backups: Sequence[Backup]) -> list[str]:
+    """Return wrapped lines with the time and the note of each request to keep a backup."""
+    return _indented([f"{backup.name} is {backup.keep}" for backup in backups if backup.keep])
+
+
+def _indented(lines: Sequence[str]) -> list[str]:
     return [part for line in lines for part in wrap(line, 78, initial_indent="  ", subsequent_indent="    ")]
 
 
@@ -111,13 +120,13 @@ def _short_verification(verification: Verification | None, at: datetime) -> str:
 def omitted_lines(backups: Sequence[Backup]) -> list[str]:
     """Return wrapped lines that list the invalid SQL views that were left out of each backup."""
     lines = [f"{backup.name}: {', '.join(backup.omitted)}" for backup in backups if backup.omitted]
-    return [part for line in lines for part in wrap(line, 78, initial_indent="  ", subsequent_indent="    ")]
+    return _indented(lines)
 
 
 def unreadable_lines(unreadable: Mapping[str, str]) -> list[str]:
     """Return wrapped lines for the backups whose tiphys.json cannot be read."""
     lines = [f"{name}: {reason}" for name, reason in unreadable.items()]
-    return [part for line in lines for part in wrap(line, 78, initial_indent="  ", subsequent_indent="    ")]
+    return _indented(lines)
 
 
 def unfinished_lines(catalog: Catalog, unfinished: Sequence[UnfinishedBackup]) -> list[str]:
@@ -167,6 +176,7 @@ def values_of(backup: Backup, decision: Decision) -> dict[str, Any]:
             "run": verification.run,
             "report": verification.report,
         },
+        **({"keptUntil": backup.keep.until.isoformat(), "note": backup.keep.note} if backup.keep else {}),
         "kept": decision.keep,
         "because": list(decision.reasons),
     }

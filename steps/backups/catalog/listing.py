@@ -8,10 +8,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from typing import Any
+from datetime import datetime
+from typing import Any, NamedTuple
 
 from steps.backups.catalog.bases import with_base_problems
 from steps.backups.catalog.json_head import head_of
+from steps.backups.catalog.keep import Keep, read_keeps
 from steps.backups.catalog.missing_files import from_first_intact
 from steps.backups.catalog.model import Backup, Catalog, UnfinishedBackup
 from steps.backups.catalog.origin import (
@@ -87,7 +89,7 @@ def read_catalog(bucket: Bucket, *, leftovers: bool = True, installation: str | 
     installation = installation_id() if installation is None else installation
     catalog, refused, own = Catalog(server_time(bucket), [], installation=installation), set[str](), bucket.own
     with ThreadPoolExecutor(CONCURRENCY) as pool:
-        verified = pool.submit(read_verifications, own, refused)
+        verified = pool.submit(_read_records, own, catalog.at, refused)
         folders = own.folders(f"{FOLDER}/")
         backups, unreadable, without_manifest = _read_manifests(own, pool, folders, _is_refused)
         catalog.backups.extend(_verified(backups, verified.result(), refused) if backups else [])
@@ -154,15 +156,32 @@ def _is_refused(error: StepError) -> bool:
     return type(error) is ObjectUnreadable
 
 
-def _verified(backups: list[Backup], verifications: Mapping[str, Verification], refused: set[str]) -> list[Backup]:
+class _Records(NamedTuple):
+    at: datetime
+    verifications: Mapping[str, Verification]
+    keeps: dict[str, Keep]
+
+
+def _read_records(layer: Bucket, at: datetime, refused: set[str]) -> _Records:
+    keys = [item.key for item in list_objects(layer, f"{VERIFICATIONS}/")]
+    verifications = read_verifications(layer, refused, [key for key in keys if key.endswith(".json")])
+    return _Records(at, verifications, read_keeps(layer, keys, at, refused))
+
+
+def _verified(backups: list[Backup], records: _Records, refused: set[str]) -> list[Backup]:
     return [
-        replace(backup, verification=verifications.get(backup.name), verification_unreadable=backup.name in refused)
+        replace(
+            backup,
+            verification=records.verifications.get(backup.name),
+            verification_unreadable=backup.name in refused,
+            keep=records.keeps.get(backup.name),
+        )
         for backup in backups
     ]
 
 
 def _verified_unprefixed(
-    bucket: Bucket, layer: Bucket, backups: list[Backup], newer: Mapping[str, Verification], refused: set[str]
+    bucket: Bucket, layer: Bucket, backups: list[Backup], newer: _Records, refused: set[str]
 ) -> list[Backup]:
     """Attach verification results to backups that are stored outside the bucket's configured key prefix.
 
@@ -170,8 +189,9 @@ def _verified_unprefixed(
     """
     backups = [replace(backup, unprefixed=True) for backup in backups]
     with bucket.tolerating_denial(layer):
-        older = read_verifications(layer, refused) if backups else {}
-        return _verified(backups, latest_of(older, newer), refused)
+        older = _read_records(layer, newer.at, refused) if backups else newer
+        merged = _Records(newer.at, latest_of(older.verifications, newer.verifications), older.keeps | newer.keeps)
+        return _verified(backups, merged, refused)
     return _verified(backups, newer, {backup.name for backup in backups})
 
 

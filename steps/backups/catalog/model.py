@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
+from steps.backups.catalog.keep import Keep
 from steps.backups.catalog.verifications import FAIL, PASS, Verification
 from steps.backups.dump_format import freshness
 from steps.backups.dump_format.manifest import PHYSICAL, BaseReference
@@ -40,6 +41,7 @@ class Backup:
         base: The base that a differential needs.
         base_problem: What is wrong with that base, such as "lacks files", or an empty string.
         complete_until: See `Manifest`.
+        keep: The unexpired request to keep the backup, if there is one.
     """
 
     name: str
@@ -69,6 +71,7 @@ class Backup:
     base: BaseReference | None = None
     base_problem: str = ""
     complete_until: datetime | None = None
+    keep: Keep | None = None
 
     @property
     def data_time(self) -> datetime:

@@ -3,7 +3,8 @@
 The `keep-*` rules select the backups to keep, and `max-age-days` and `max-count` then limit that selection. The
 following backups are always kept: the newest, the newest that passed verification, the newest that has not failed
 verification, and any backup that is being read. Dumps and physical backups are evaluated separately. A base is kept
-for as long as one of its differentials is, whatever the limits say.
+for as long as one of its differentials is, whatever the limits say. A backup that a person has asked to keep is kept in
+addition to all these, so it displaces none of them.
 """
 
 from __future__ import annotations
@@ -119,6 +120,7 @@ class Candidate:
         is_base: Whether differentials can refer to it.
         base: The name of the base that a differential needs.
         needed_by: Backups that need it, but are not candidates, such as those of other installations.
+        request: A description of the request to keep it, or an empty string.
     """
 
     name: str
@@ -133,6 +135,7 @@ class Candidate:
     is_base: bool = False
     base: str = ""
     needed_by: tuple[str, ...] = ()
+    request: str = ""
 
 
 @dataclass(frozen=True)
@@ -143,6 +146,7 @@ class Decision:
     keep: bool
     reasons: tuple[str, ...]
     label: str = field(default="", compare=False)
+    is_only_requested: bool = False
 
 
 class _Reason(NamedTuple):
@@ -210,7 +214,20 @@ def _decide(ordered: Sequence[Candidate], rules: RetentionRules, now: datetime) 
             decisions.append(_keep(candidate.name, *kept[candidate.name]))
     decisions = _with_bases(ordered, decisions)
     with_spare = _with_bases(ordered, _with_spare(ordered, decisions))
-    return with_spare if _fits_limits(ordered, decisions, with_spare, rules, now) else decisions
+    return _with_requested(
+        ordered, with_spare if _fits_limits(ordered, decisions, with_spare, rules, now) else decisions
+    )
+
+
+def _with_requested(ordered: Sequence[Candidate], by_rules: Sequence[Decision]) -> list[Decision]:
+    """Also keep the backups that a person has asked to keep, and their bases."""
+    decisions = list(by_rules)
+    for index, (candidate, decision) in enumerate(zip(ordered, by_rules, strict=True)):
+        if candidate.request:
+            other_reasons = decision.reasons if decision.keep else ()
+            decisions[index] = Decision(candidate.name, True, (candidate.request, *other_reasons), "requested")
+    pairs = zip(by_rules, _with_bases(ordered, decisions), strict=True)
+    return [replace(new, is_only_requested=new.keep and not old.keep) for old, new in pairs]
 
 
 def _with_bases(ordered: Sequence[Candidate], decisions: Sequence[Decision]) -> list[Decision]:

@@ -53,3 +53,6 @@ class MirrorRecords:
 
     def mark_pruned(self, name: str) -> None:
         self._bucket.put(self._pruned + name, b"")
+
+    def unmark_pruned(self, name: str) -> None:
+        self._bucket.delete(self._pruned + name)

@@ -84,7 +84,7 @@ def prune_binlogs(
     Args:
         created: Creation time of the cluster that currently has this name, or None if there is none.
         dry_run: Count the objects without deleting them.
-        gone: Backups that a dry run treats as already deleted.
+        gone: Backups that need no binlogs, such as those that a dry run treats as already deleted.
         ownership: The ownership from before the backups were pruned. By default it is read from the bucket.
     """
     folders = sorted(bucket.folders(f"{FOLDER}/{namespace}/{cluster}/"))

@@ -28,6 +28,7 @@ def candidates_of(catalog: Catalog, backups: Sequence[Backup], leases: Mapping[s
             is_base=backup.is_base,
             base=backup.base.name if backup.base else "",
             needed_by=other_dependents(backup),
+            request=str(backup.keep or ""),
         )
         for backup in backups
     ]

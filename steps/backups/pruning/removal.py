@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 
 from steps.backups.catalog.bases import dependents_of
 from steps.backups.catalog.json_head import head_of
+from steps.backups.catalog.keep import keep_key, read_keeps
 from steps.backups.catalog.leases import REMOVING, active_leases
 from steps.backups.catalog.listing import HEAD_BYTES, OPERATOR_REQUESTS, UnfinishedBackup, read_catalog
 from steps.backups.catalog.retention import Decision, RetentionRules
@@ -66,6 +67,11 @@ class PrunePlan:
     def removed(self) -> list[str]:
         """Names of the backups to delete, oldest first, so that an interrupted run leaves the newer ones."""
         return [decision.name for decision in reversed(self.decisions) if not decision.keep]
+
+    @property
+    def without_binlogs(self) -> list[str]:
+        """Names of the backups that stay, but do not hold the binlogs after them."""
+        return [decision.name for decision in self.decisions if decision.is_only_requested]
 
 
 def apply(bucket: Bucket, plan: PrunePlan) -> list[str]:
@@ -141,7 +147,7 @@ def _remove(bucket: Bucket, layer: Bucket, name: str) -> bool:
         layer.delete(marker)
         return False
     layer.delete(manifest)
-    if _is_being_read(bucket, name):
+    if _is_wanted(bucket, name):
         _put_back(layer, name, content)
         return False
     _remove_rest(layer, name)
@@ -185,6 +191,16 @@ def _is_being_read(bucket: Bucket, name: str) -> bool:
     return bool(alive)
 
 
+def _is_wanted(bucket: Bucket, name: str) -> bool:
+    """Return whether a backup has a reader, or a request to keep it, that the plan did not know."""
+    unreadable: set[str] = set()
+    keys = bucket.keys(keep_key(name))
+    if keys and (read_keeps(bucket, keys, server_time(bucket), unreadable) or unreadable):
+        log("backup-kept", backup=name, because=["requested during this run"])
+        return True
+    return _is_being_read(bucket, name)
+
+
 def _is_whole(bucket: Bucket, name: str, content: bytes) -> bool:
     """Return whether all files of a backup, except `tiphys.json`, still exist.
 
@@ -225,7 +241,7 @@ def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str
         elif backup_prefix(name) + MANIFEST in layer.keys(backup_prefix(name) + MANIFEST):
             # The backup's manifest still exists, so the interrupted prune run deleted nothing. Cancel the deletion.
             layer.delete(marker)
-        elif _is_whole(layer, name, content) and _is_being_read(bucket, name):
+        elif _is_whole(layer, name, content) and _is_wanted(bucket, name):
             _put_back(layer, name, content)
         else:
             _remove_rest(layer, name)

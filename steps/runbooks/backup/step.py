@@ -11,6 +11,7 @@ from typing import Any
 
 import click
 
+from steps.backups.catalog.keep import keep_backup
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.verifications import record_damage
 from steps.backups.dump_format.histograms import read_histograms
@@ -153,9 +154,17 @@ class BackupOptions(TargetOptions):
         default=BASE_AGE_DAYS,
         help="With differential=true, take a new base if the last one has this age. 0 takes one now.",
     )
+    keep_days: int = option_field(
+        type=click.IntRange(0, 36500),
+        default=0,
+        help="Keep the backup for this many days, whatever the retention rules say. With 0, only those rules apply.",
+    )
+    note: str | None = option_field(default=None, help="With keep-days, why the backup is kept. Lists show this text.")
 
     def check(self) -> None:
         """Raise BadParameters if the options conflict."""
+        if self.note and not self.keep_days:
+            raise BadParameters("note says why a backup is kept, so it needs keep-days. Set that too, or omit note.")
         if self.method == "operator" and (self.server or self.rate_limit):
             raise BadParameters(
                 "method=operator does not support server or rate-limit, because the operator controls the dump. Omit "
@@ -211,6 +220,7 @@ def backup(options: BackupOptions) -> BackupOutputs:
                 parallel=options.parallel,
                 cluster_spec=cluster_spec,
             )
+            _keep_if_requested(bucket, manifest.name, options)
             return _outputs(manifest, seconds)
         selection = Selection(split_patterns(options.include), split_patterns(options.exclude), (credentials.user,))
         selection = replace(selection, operator_accounts=names_in_secrets(kube, cluster))
@@ -235,6 +245,7 @@ def backup(options: BackupOptions) -> BackupOutputs:
         )
         with fail_on_sigterm() if job.physical else nullcontext():
             manifest, seconds = back_up(job)
+        _keep_if_requested(bucket, manifest.name, options)
     except DonorNeeded as error:
         # Delay the retry, which could otherwise occupy the donor again before the other server has cloned it.
         log("backup-yielded", reason=str(error), next="wait until all members are ONLINE")
@@ -256,6 +267,12 @@ def backup(options: BackupOptions) -> BackupOutputs:
         except StepError as error:
             log("warning-given", message=f"The backup is complete, but it may be advised again: {error}")
     return _outputs(manifest, seconds)
+
+
+def _keep_if_requested(bucket: Bucket, name: str, options: BackupOptions) -> None:
+    if options.keep_days:
+        keep = keep_backup(bucket, name, options.namespace, options.keep_days, options.note or "")
+        log("backup-kept", backup=name, because=[str(keep)])
 
 
 def _readable_members(

@@ -13,6 +13,7 @@ from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.archive.history_choice import target_span
 from steps.backups.binlogs.archive.installations import recovery_sources
 from steps.backups.binlogs.archive.layout import Extent
+from steps.backups.catalog.keep import Keep, write_keep
 from steps.backups.catalog.listing import Backup, Catalog, read_catalog
 from steps.backups.mirror.record import MirrorRecord
 from steps.backups.mirror.status import MirrorStatus
@@ -55,6 +56,7 @@ class Survey:
         left_out: The IDs of the histories that were pruned here, or that are another installation's.
         problems: The errors in the source's list of backups.
         not_found: A message if the source has nothing of the cluster, or else an empty string.
+        keeps: The source's requests to keep backups, by name.
     """
 
     record: MirrorRecord
@@ -62,6 +64,7 @@ class Survey:
     left_out: set[str]
     problems: list[str]
     not_found: str
+    keeps: dict[str, Keep] = field(default_factory=dict)
 
 
 class Mirror:
@@ -96,7 +99,9 @@ class Mirror:
         wanted, foreign = recovery_sources(sides.source, source, wanted, True, None) if wanted else ([], set())
         self._read_backups()
         pruned = sides.records.pruned()
-        known = pruned | {each.name for each in self.backups}
+        keeps = {each.name: each.keep for each in wanted if each.keep}
+        kept_bases = {each.base.name for each in wanted if each.keep and each.base}
+        known = (pruned - keeps.keys() - kept_bases) | {each.name for each in self.backups}
         problems = [
             f"{name} cannot be read: {reason.rstrip('.')}"
             for name, reason in source.unreadable.items()
@@ -109,7 +114,7 @@ class Mirror:
             not_found = _nothing_to_copy(sides, source)
         missing = [each for each in wanted if each.name not in known]
         left_out = pruned | {name.rpartition("/")[2] for name in foreign}
-        return Survey(self._checked_record(wanted), list(in_copy_order(missing)), left_out, problems, not_found)
+        return Survey(self._checked_record(wanted), list(in_copy_order(missing)), left_out, problems, not_found, keeps)
 
     def _checked_record(self, wanted: Sequence[Backup]) -> MirrorRecord:
         """Return the record with this run's parameters. The first backups decide which installation is mirrored."""
@@ -131,12 +136,20 @@ class Mirror:
         """Copy the missing backups, and prune. Pruning also follows if the mirror is full, to make room."""
         try:
             self._save_record()
+            self._copy_keeps()
             self._rejected = list(self._copy_missing())
             self._check_presence()  # Pruning would delete the binlogs that a loss has cut off from their backup.
         except StorageFull:
             self._prune(with_binlogs=False)
             raise
         self._prune(with_binlogs=True)
+
+    def _copy_keeps(self) -> None:
+        """Copy new and longer requests. Like a deletion, a release is not copied."""
+        copied = {each.name: each.keep for each in self.backups if each.keep}
+        for name, keep in self.survey.keeps.items():
+            if name not in copied or copied[name].until < keep.until:
+                write_keep(self.sides.mirror, name, self.sides.namespace, keep)
 
     def _save_record(self) -> None:
         if self.survey.record != self.sides.records.read():
@@ -165,12 +178,16 @@ class Mirror:
                 if copy_backup(self.sides, backup.name, self.backups):
                     self.copied.append(backup)
                     self.backups = [*self.backups, backup]
+                    if backup.name in self.survey.left_out:
+                        self.sides.records.unmark_pruned(backup.name)
             except DamagedSource as error:
                 yield str(error).rstrip(".")
 
     def _prune(self, *, with_binlogs: bool) -> None:
         pending = self._policy.verdicts
         verified = deliver_verdicts(pending, self.sides) if pending else []
+        if not with_binlogs:  # A full mirror may have had no room for a request.
+            verified += self.survey.keeps
         with self._upkeep:
             damaged = {each.name for each in self.backups if self.presence.is_damaged(each)}
             retention = Retention(self.sides, self.survey.record, verified, damaged)

@@ -50,6 +50,7 @@ class Retention:
         self._record = record
         self._verified = verified
         self._damaged = damaged
+        self._without_binlogs: list[str] = []
         self._catalog = read_catalog(sides.mirror, installation="")
 
     def plan(self) -> PrunePlan:
@@ -91,6 +92,7 @@ class Retention:
     def prune_backups(self) -> list[str]:
         """Delete the expired backups, and return their names."""
         plan = self.plan()
+        self._without_binlogs = plan.without_binlogs
         unmarked = plan.removed
         with suppress(StorageFull):
             while unmarked:
@@ -114,7 +116,9 @@ class Retention:
         newest = before[0].history
         ownership = Ownership(mirror, self._catalog, namespace, cluster, [UNKNOWN, *self._record.owners])
         created = newest.cluster_created or newest.created
-        results = prune_binlogs(mirror, namespace, cluster, created=created, dry_run=False, ownership=ownership)
+        results = prune_binlogs(
+            mirror, namespace, cluster, created=created, dry_run=False, gone=self._without_binlogs, ownership=ownership
+        )
         after = archives_of(mirror, namespace, cluster)
         for name in {original_id(each.history) for each in before} - {original_id(each.history) for each in after}:
             self._sides.records.mark_pruned(name)

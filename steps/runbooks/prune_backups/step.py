@@ -133,6 +133,7 @@ def prune_backups(options: PruneBackupsOptions) -> PruneBackupsOutputs:
         kept_after_all = [] if dry_run else apply(bucket, plan)
         created = resource.created_at if resource else None
         gone = [*plan.removed, *(leftover.name for leftover in plan.leftovers)] if dry_run else []
+        gone += plan.without_binlogs
         binlogs = prune_binlogs(
             bucket, namespace, cluster, created=created, dry_run=dry_run, gone=gone, ownership=ownership
         )

@@ -95,6 +95,18 @@ def call(*arguments: str) -> tuple[int, str, str]:
     return result.exit_code, result.stdout, result.stderr
 
 
+@pytest.mark.slow
+def test_keep_and_release(s3):
+    name = "shop-20261001-023000"
+    assert call("keep", name, "--note", "for the\x1b audit")[0] == call("keep", name, "--days", "365")[0] == 0
+    lines = call("list")[1].splitlines()
+    assert lines[5].endswith("requested") and max(map(len, lines)) <= 80
+    assert lines[lines.index("Kept on request:") + 1].endswith("UTC: for the  audit")
+    assert "apply" in call("release", name)[1] and "was not kept" in call("release", name)[1]
+    assert call("list")[1].splitlines()[5].endswith("not kept")
+    assert "never finished" in call("keep", "shop-20261102-013000")[2]
+
+
 def test_list_shows_age_verification_and_retention_in_80_columns(s3: Server) -> None:
     code, out, _ = call("list")
     lines = out.splitlines()

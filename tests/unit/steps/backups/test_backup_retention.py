@@ -171,3 +171,18 @@ def test_rules_are_parsed_from_text() -> None:
 def test_keep_hourly_keeps_the_newest_backup_of_each_hour() -> None:
     candidates = [Candidate(f"b{n}", NOW - timedelta(minutes=20 * n)) for n in range(1, 12)]
     assert kept(candidates, NONE.with_text("keep-hourly=3", "")) == {"b1", "b4", "b7"}
+
+
+def test_requested_differential_keeps_its_base_and_displaces_nothing():
+    now = datetime(2027, 1, 1, tzinfo=UTC)
+    fields = {
+        "new": {},
+        "second": {},
+        "third": {},
+        "asked": {"base": "base", "request": "audit"},
+        "base": {"is_base": True},
+    }
+    backups = [Candidate(name, now - timedelta(days=age), **fields[name]) for age, name in enumerate(fields)]
+    decisions = decide(backups, RetentionRules(max_count=2, max_age_days=2), now)
+    kept = {each.name: each.is_only_requested for each in decisions if each.keep}
+    assert kept == {"new": False, "second": False, "asked": True, "base": True}

@@ -19,7 +19,14 @@ READING = {
     # These write only files on the user's machine.
     *("report", "render", "binlogs export"),
 }
-ARGUMENTS = {"import": [__file__, "-c", "demo"], "resume": ["run"], "stop": ["run"], "terminate": ["run"]}
+ARGUMENTS = {
+    "backups keep": ["a"],
+    "backups release": ["a"],
+    "import": [__file__, "-c", "demo"],
+    "resume": ["run"],
+    "stop": ["run"],
+    "terminate": ["run"],
+}
 SERVER = "https://kim:hunter2@127.0.0.1:6443"
 
 
