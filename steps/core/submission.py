@@ -1,11 +1,17 @@
-"""Builds the advice to submit a runbook, and checks it against the runbook's options."""
+"""Builds the advice to submit a runbook, and checks it against the runbook's options. Also links to its form."""
 
 from __future__ import annotations
+
+import os
+from urllib.parse import quote, urlencode
 
 import click
 
 from steps.core.advice import CLAIMS, Advice, Risk
 from steps.core.parameters import as_text, describe
+from steps.core.runbook import declarations
+
+UI_VARIABLE = "TIPHYS_ARGO_UI_URL"
 
 
 def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: object) -> Advice:
@@ -32,3 +38,28 @@ def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: o
         except click.BadParameter as error:
             raise ValueError(f"the advice to run {runbook} is invalid: {error.format_message()}") from error
     return Advice(reason=reason, risk=risk, runbook=runbook, parameters=values)
+
+
+def form_url(advice: Advice, ui: str, namespace: str) -> str:
+    """Return the address of the prefilled form in the Argo UI, or an empty string. It is a dry run if there is one."""
+    from steps.core.registry import steps_of
+
+    if not (advice.runbook and ui.startswith(("https://", "http://"))):
+        return ""
+    parameters = dict(advice.parameters)
+    steps = steps_of(advice.runbook) if advice.runbook in declarations() else []
+    if "dry-run" in {*parameters, *(each.name for step in steps for each in step.parameters)}:
+        parameters["dry-run"] = "true"
+    query = {"sidePanel": "submit-new-workflow", "template": advice.runbook}
+    query |= {f"parameters[{name}]": value for name, value in parameters.items()}
+    return f"{ui.rstrip('/')}/workflows/{namespace}?{urlencode(query, quote_via=quote)}"
+
+
+def form_link(advice: Advice, namespace: str) -> str:
+    """Return a report's paragraph with the link to the prefilled form, or an empty string."""
+    from markupsafe import Markup
+
+    url = form_url(advice, os.environ.get(UI_VARIABLE, "").strip(), namespace)
+    # Argo shows a report in a sandboxed frame, in which its own pages do not load and `target` has no effect.
+    link = Markup('<p><a href="{}">Form of {} in the Argo UI</a> (open it in a new tab)</p>')
+    return link.format(url, advice.runbook) if url else ""

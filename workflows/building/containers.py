@@ -33,6 +33,8 @@ from steps.core import template_version
 from steps.core.declare import INPUTS, StepCommand
 from steps.core.optional_reports import VARIABLE as OPTIONAL_REPORTS
 from steps.core.outputs import OUTPUTS, UNCHANGED
+from steps.core.submission import UI_VARIABLE
+from steps.orchestration.notify.settings import UI_SETTING
 from workflows.building import sizes
 from workflows.building.security import CONTAINER, SCRATCH
 
@@ -116,6 +118,8 @@ def container(
             for each in s3_settings.VARIABLES
         ]
         environment.append(_variable(installation.VARIABLE, s3_settings.CONFIG_MAP, installation.SETTING))
+    if any(artifact.name == "report-html" for artifact in _output_artifacts(command)):
+        environment.append(_variable(UI_VARIABLE, s3_settings.CONFIG_MAP, UI_SETTING))
     if optional_reports:
         environment.append(EnvVar(name=OPTIONAL_REPORTS, value="true"))
     if backup_key:

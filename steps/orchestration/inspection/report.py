@@ -15,6 +15,7 @@ from steps.cluster.state.facts.values import Server
 from steps.core.report import page
 from steps.core.report.junit import Suite
 from steps.core.report.page import Tile
+from steps.core.submission import form_link
 from steps.core.text import counted
 from steps.orchestration.inspection.examine import CheckedCluster
 from steps.orchestration.inspection.metrics import gauges
@@ -100,6 +101,7 @@ def context(examined: Sequence[CheckedCluster], at: datetime, run: str, missing:
         "marks": MARKS,
         "at": at.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%S"),
         "run": run,
+        "form_link": form_link,
         "program": version("tiphys"),
         "rows": {cluster.name: rows(cluster) for cluster in examined},
     }

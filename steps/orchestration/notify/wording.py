@@ -10,6 +10,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.failures import describe, next_of
 from steps.clients.kube.workflows import supplied_parameters
 from steps.core.advice import NEXT, Advice, check_cluster, loads
+from steps.core.submission import form_url
 from steps.orchestration.notify.message import ATTENTION, INFORMATION, PROBLEM, RECOVERY, Message, one_line
 from steps.orchestration.notify.run import Run, valid_name
 
@@ -54,7 +55,13 @@ class Wording:
     def _next(self, entry: Advice, said: str = "") -> str:
         """Format an entry of `next`. Only the reason is shortened, and it is omitted if it has been `said`."""
         why = "" if entry.reason in said else replace(entry, reason=one_line(entry.reason, 500)).explanation
-        return f"{why} {entry.action(self.namespace)}"
+        return self._with_form(f"{why} {entry.action(self.namespace)}", entry)
+
+    def _with_form(self, text: str, entry: Advice) -> str:
+        """Add the link to the prefilled form, unless it would be cut off."""
+        url = form_url(entry, self.ui, self.namespace)
+        linked = f"{text} # or in the Argo UI: {url}"
+        return linked if url and one_line(linked).endswith(url) else text
 
     def _links(self, run: Run) -> dict[str, str]:
         if self.ui:
@@ -147,6 +154,8 @@ class Wording:
             "why": f"The report was started by: {reason}" if reason else "",
             "advice": run.outputs.get("advice", ""),
         }
+        for entry in loads(run.outputs.get(NEXT, ""))[:1]:
+            fields["advice"] = self._with_form(fields["advice"], entry)
         text = run.outputs.get("summary") or "An incident report was written."
         return self.message(run, f"incident/{valid_name(run.cluster)}", level, title, text, **fields)
 

@@ -14,7 +14,7 @@ from steps.core.declare import artifact, parameter
 from steps.core.outputs import outputs_folder
 from steps.core.report.page import render
 from steps.core.report.verdict import MARKS, Outcome
-from steps.core.submission import submit
+from steps.core.submission import form_link, submit
 from steps.core.text import wrapped
 
 
@@ -49,6 +49,7 @@ def report(move: Move, namespace: str, details: Sequence[str] = (), failure: str
         "mark": MARKS[verdict],
         "sentence": result,
         "tiles": (),
+        "form_link": form_link,
         "program": version("tiphys"),
     }
     content = {"cluster": move.cluster, "namespace": namespace, "details": details, "advice": advice}

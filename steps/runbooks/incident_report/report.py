@@ -20,6 +20,7 @@ from steps.core.advice import Advice
 from steps.core.documents import lookup
 from steps.core.report import page
 from steps.core.report.page import Tile
+from steps.core.submission import form_link
 from steps.runbooks.incident_report import error_log, present, timeline, wording
 from steps.runbooks.incident_report.cause import Cause
 from steps.runbooks.incident_report.evidence import SERVER, Evidence, Gap, container_statuses
@@ -152,7 +153,7 @@ def _members(evidence: Evidence) -> list[dict[str, Any]]:
     return rows
 
 
-def render(report: dict[str, Any]) -> str:
+def render(report: dict[str, Any], advised: Sequence[Advice] = ()) -> str:
     """Render the HTML page from the report data that `document` returns."""
     is_quiet = report["cause"] in (Kind.NONE, Kind.OWN_RUN, Kind.PRIMARY_SWITCHED)
     tone = WARNING if report["health"] == OK and not is_quiet else report["health"]
@@ -178,8 +179,10 @@ def render(report: dict[str, Any]) -> str:
         "mark": MARKS[tone],
         "sentence": report["headline"],
         "tiles": tiles,
+        "form_link": form_link,
         "program": version("tiphys"),
         "r": report,
+        "advised": advised,
         # If there are too many rows, keep the first and the last ones and omit the middle.
         "during": during if len(during) <= MAX_ROWS else during[: MAX_ROWS // 2] + during[-MAX_ROWS // 2 :],
         "omitted": max(0, len(during) - MAX_ROWS),

@@ -125,7 +125,7 @@ def incident_report(options: IncidentReportOptions) -> IncidentReportOutputs:
         log("evidence-missing", **gap)
     folder = outputs_folder()
     (folder / JSON).write_text(json.dumps(document, indent=1) + "\n")
-    (folder / HTML).write_text(report.render(document), encoding="utf-8", errors="replace")
+    (folder / HTML).write_text(report.render(document, entries[:1]), encoding="utf-8", errors="replace")
     report.write_archive(folder / ARCHIVE, evidence, redactor, [folder / HTML, folder / JSON])
     return IncidentReportOutputs(
         cause=document["cause"],
