@@ -286,6 +286,7 @@
     tiphys.dev/template: A label with the template of a run that another run has started.
     tiphys.dev/cluster: A label with the cluster of such a run, and an annotation of a partition's NetworkPolicy.
     tiphys.dev/diverged-backup: An annotation of an empty Secret that records the last backup of a diverged member.
+    tiphys.dev/caller-uid: An annotation with the UID of the Workflow that called a run.
     tiphys.dev/game-day-uid: An annotation with the UID of the game day that started a drill.
     tiphys.dev/binlog-backup: A label that all attempts at the same base backup of a binlog archive share.
 
@@ -294,6 +295,7 @@
     tiphys.dev/part: A label with the optional part to which an object belongs, such as `events`.
     tiphys.dev/team: A label with the team's namespace, on its objects in the namespace of a shared bus.
     tiphys.dev/given: An annotation of an object with values from the user. Upgrades keep it.
+    tiphys.dev/public: A label of the runbooks that people start, and of their runs.
     tiphys.dev/internal: A label that hides a template from users and from external callers.
     tiphys.dev/artifacts: A label of the templates that need an artifact repository.
     tiphys.dev/about: An annotation with a template's full description.
@@ -307,6 +309,7 @@
 - heading: "### In containers"
   column: variable
   keys:
+    TIPHYS_ARGO_UI_URL: The setting `argo-ui-url`, for the links in reports.
     TIPHYS_WORKFLOW: The name of the run.
     TIPHYS_WORKFLOW_STATUS: The run's result, for its notification.
     TIPHYS_TEMPLATE_VERSION: The version that rendered the template. An older step image refuses to run.

@@ -14,6 +14,7 @@ resources:
   - namespace.yaml
   - notify-state.yaml
   - probe.yaml
+  - roles-calls.yaml
   - roles-compare-members.yaml
   - roles-create-database.yaml
   - roles-queue.yaml

@@ -765,6 +765,9 @@ subjects:
     name: tiphys-game-days
     namespace: tiphys
   - kind: ServiceAccount
+    name: tiphys-calls
+    namespace: tiphys
+  - kind: ServiceAccount
     name: tiphys-config
     namespace: tiphys
   - kind: ServiceAccount

@@ -21,7 +21,7 @@ class StepError(Exception):
         advice: What to do next, best first.
     """
 
-    exit_code: ClassVar[int] = 1
+    exit_code: int = 1
 
     def __init__(self, message: str, outputs: Any = None, advice: Iterable[Advice] = ()) -> None:
         super().__init__(message)

@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from steps.core.declare import StepCommand
 
 _SHARED_STEPS = {
+    "call": ("steps.orchestration.call:call", "Start a runbook and wait for its result."),
     "drill-approval": ("steps.drills.approval:drill_approval", "Continue a drill if it has been approved."),
     "drill-late-report": ("steps.drills.report.step:drill_late_report", "Report on a drill that was stopped."),
     "drill-report": ("steps.drills.report.step:drill_report", "Compute a drill's verdict and write its report."),

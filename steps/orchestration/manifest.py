@@ -9,22 +9,24 @@ from steps.clients.kube.workflows import arguments_of, instance_labels, is_over,
 from steps.core.parameters import spelling
 
 TRIGGER_LABEL, CLUSTER_LABEL, TEMPLATE_LABEL = "tiphys.dev/trigger", "tiphys.dev/cluster", "tiphys.dev/template"
+PUBLIC_LABEL = "tiphys.dev/public"
+"""Label of the runbooks that people start, and of their runs."""
+INTERNAL_LABEL = "tiphys.dev/internal"
 TTL = {"secondsAfterSuccess": 7 * 86400, "secondsAfterFailure": 30 * 86400}
 """How long a finished run is retained."""
 
 
 def run_manifest(name: str, template: str, trigger: str, arguments: Mapping[str, str], source: Object | None) -> Object:
-    """Return a Workflow that runs a WorkflowTemplate on one cluster.
+    """Return a Workflow that runs a WorkflowTemplate.
 
     Args:
         trigger: Value of the label tiphys.dev/trigger.
-        arguments: The run's parameters, including `cluster`.
         source: A template or run. The new run is assigned to the same Argo controller.
     """
     labels = {
         "app.kubernetes.io/part-of": "tiphys",
         TRIGGER_LABEL: trigger,
-        CLUSTER_LABEL: arguments["cluster"],
+        CLUSTER_LABEL: arguments.get("cluster", ""),
         TEMPLATE_LABEL: template,
         **instance_labels(source),
     }

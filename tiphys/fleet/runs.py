@@ -18,8 +18,8 @@ SELECTORS = (
 )
 """Label selectors for the runs of health checks and drills.
 
-Runs started from the Argo UI have no template label, so they cannot be selected by template. To include them, the
-second selector matches all unscheduled runs, except those of the four backup-related templates, which run often.
+Runs that were started from the Argo UI before 0.7.0 have no template label. To include them, the second selector
+matches all unscheduled runs, except those of the four backup-related templates, which run often.
 """
 
 CHECK_EXPIRES = timedelta(hours=3)

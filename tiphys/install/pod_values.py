@@ -64,12 +64,20 @@ def _resize(container: Object, size: str, values: Object) -> None:
     container["resources"] = resources
 
 
-def _adapt_steps(spec: Object, values: Object) -> None:
+def _resize_executor(spec: Object, values: Object) -> None:
     patch = json.loads(spec["podSpecPatch"])
     for container in (*patch["initContainers"], *patch["containers"]):
         _resize(container, "executor", values)
     spec["podSpecPatch"] = json.dumps(patch, sort_keys=True, separators=(",", ":"))
+
+
+def _adapt_steps(spec: Object, values: Object) -> None:
+    _resize_executor(spec, values)
     for template in spec["templates"]:
+        if "podSpecPatch" in template:  # It runs in other Workflows, without the settings of `spec`.
+            _place(template, values)
+            _annotate(template, "metadata", values)
+            _resize_executor(template, values)
         if "container" in template:
             annotations = template["metadata"]["annotations"]
             _resize(template["container"], annotations[sizes.ANNOTATION], values)

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 
 from hera.workflows import WorkflowTemplate
 from hera.workflows.models import (
+    LabelValueFrom,
     Outputs,
     Parameter,
     ValueFrom,
@@ -14,6 +15,7 @@ from hera.workflows.models import (
     WorkflowSpec,
 )
 from hera.workflows.models import Parameter as ParameterModel
+from hera.workflows.models import WorkflowTemplate as WorkflowTemplateModel
 
 from steps.clients.kube.failures import NOTIFY
 from steps.core import advice, template_version
@@ -21,7 +23,9 @@ from steps.core.declare import ON_STANDBY, RUNBOOK, StepCommand
 from steps.core.outputs import OUTPUTS
 from steps.core.parameters import Parameter as StepParameter
 from steps.core.runbook import Declaration, Lock, declarations
+from steps.orchestration.manifest import CLUSTER_LABEL, INTERNAL_LABEL, PUBLIC_LABEL, TEMPLATE_LABEL
 from workflows.building import metrics
+from workflows.building.calls import add_call
 from workflows.building.containers import PART_OF, add_variables, has_target
 from workflows.building.locks import add_locks
 from workflows.building.notify import add_notifications
@@ -36,7 +40,10 @@ TITLE, LINE = "workflows.argoproj.io/title", "workflows.argoproj.io/description"
 ABOUT = "tiphys.dev/about"
 """Annotation with the full description in Markdown, used by the docs page and the CLI."""
 
-
+_CLUSTER_AS_LABEL = (
+    "workflow.parameters.cluster matches '^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$' ? workflow.parameters.cluster : ''"
+)
+"""An invalid label would end the run before its first step could explain what is wrong with the name."""
 _CLUSTER_MUTEX, _ACCOUNT = "cluster-{{workflow.parameters.cluster}}", Declaration.account
 
 
@@ -86,6 +93,30 @@ class _NotifyingTemplate(IndependentTemplate):
         if self.declaration.on_standby and self.name not in declarations():
             for template in filter(has_target, spec.templates or []):
                 add_variables(template, {ON_STANDBY: "true"})
+        self._label_runs(spec)
+        if self._visibility and self.name in declarations():
+            add_call(str(self.name), spec)
+
+    @property
+    def _visibility(self) -> dict[str, str]:
+        return {} if INTERNAL_LABEL in (self.labels or {}) else {PUBLIC_LABEL: "true"}
+
+    def _label_runs(self, spec: WorkflowSpec) -> None:
+        """Argo's controller sets these labels, so a run has them whoever has submitted it."""
+        metadata = spec.workflow_metadata = spec.workflow_metadata or WorkflowMetadata()
+        metadata.labels = {**PART_OF, TEMPLATE_LABEL: str(self.name), **self._visibility, **(metadata.labels or {})}
+        if _has_cluster(spec):
+            cluster = {CLUSTER_LABEL: LabelValueFrom(expression=_CLUSTER_AS_LABEL)}
+            metadata.labels_from = cluster | (metadata.labels_from or {})
+
+    def build(self) -> WorkflowTemplateModel:
+        model = super().build()
+        model.metadata.labels = {**(model.metadata.labels or {}), **self._visibility}
+        return model
+
+
+def _has_cluster(spec: WorkflowSpec) -> bool:
+    return any(each.name == "cluster" for each in (spec.arguments and spec.arguments.parameters) or [])
 
 
 def runbook(
@@ -140,7 +171,8 @@ def runbook(
         metrics=metrics.of(name) if any(each.name == "cluster" for each in parameters) else None,
         annotations={TITLE: title, LINE: summary, ABOUT: description},
         labels=dict(PART_OF),
-        workflow_metadata=titled(title, [each.name for each in parameters]),
+        workflow_metadata=titled(title, [each.name for each in parameters])
+        or WorkflowMetadata(annotations={TITLE: title}),
         **CONFINED,
     )
     template.declaration = rules
@@ -157,8 +189,7 @@ def add_advice(name: str, spec: WorkflowSpec) -> None:
     for caller in cleanup:
         called = {step.template for group in templates[caller].steps or [] for step in group.root}
         cleanup += (called & templates.keys()) - {*cleanup, NOTIFY}
-    has_cluster = any(each.name == "cluster" for each in (spec.arguments and spec.arguments.parameters) or [])
-    default = advice.dumps([advice.check_cluster("CLUSTER" if has_cluster else "")])
+    default = advice.dumps([advice.check_cluster("CLUSTER" if _has_cluster(spec) else "")])
     value = ValueFrom(
         path=f"{OUTPUTS}/{advice.NEXT}", default=default.replace("CLUSTER", "{{workflow.parameters.cluster}}")
     )

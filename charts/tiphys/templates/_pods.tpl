@@ -38,8 +38,8 @@
   {{- end }}
 {{- end }}
 
-{{- /* Arguments: the values and the spec of a WorkflowTemplate. */}}
-{{- define "tiphys.steps" }}
+{{- /* Arguments: the values and an object with a podSpecPatch. */}}
+{{- define "tiphys.executor" }}
   {{- $values := first . }}
   {{- $spec := last . }}
   {{- $patch := fromJson $spec.podSpecPatch }}
@@ -47,7 +47,17 @@
     {{- include "tiphys.resources" (list $values . "executor") }}
   {{- end }}
   {{- $_ := set $spec "podSpecPatch" (toJson $patch) }}
-  {{- range $spec.templates }}
+{{- end }}
+
+{{- /* Arguments: the values and the spec of a WorkflowTemplate. */}}
+{{- define "tiphys.steps" }}
+  {{- $values := first . }}
+  {{- include "tiphys.executor" . }}
+  {{- range (last .).templates }}
+    {{- if .podSpecPatch }}
+      {{- include "tiphys.pods" (list $values . "metadata") }}
+      {{- include "tiphys.executor" (list $values .) }}
+    {{- end }}
     {{- if .container }}
       {{- $annotations := .metadata.annotations }}
       {{- include "tiphys.resources" (list $values .container (get $annotations "tiphys.dev/size")) }}

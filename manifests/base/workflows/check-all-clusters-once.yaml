@@ -155,6 +155,12 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_ARGO_UI_URL
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: argo-ui-url
+                optional: true
           - name: TIPHYS_OPTIONAL_REPORTS
             value: "true"
           - name: TIPHYS_RUNBOOK
@@ -599,3 +605,9 @@ spec:
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: Check all clusters once
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/template: check-all-clusters-once

@@ -20,6 +20,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
     tiphys.dev/artifacts: "true"
+    tiphys.dev/public: "true"
 spec:
   activeDeadlineSeconds: 315360000
   arguments:
@@ -376,6 +377,12 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_ARGO_UI_URL
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: argo-ui-url
+                optional: true
           - name: TIPHYS_OPTIONAL_REPORTS
             value: "true"
           - name: TIPHYS_RUNBOOK
@@ -606,9 +613,152 @@ spec:
         retryPolicy: OnTransientError
       serviceAccountName: tiphys-notify
       timeout: "120s"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: call
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+          - "--key={{node.name}}"
+          - check-cluster
+          - cluster={{inputs.parameters.cluster}}
+          - fail-on={{inputs.parameters.fail-on}}
+          - print-json={{inputs.parameters.print-json}}
+        command:
+          - step
+          - call
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.7.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.7.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: fail-on
+            value: critical
+          - name: print-json
+            value: "false"
+      outputs:
+        parameters:
+          - name: run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/run
+          - name: checked-at
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/checked-at
+          - name: cluster-metrics
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/cluster-metrics
+          - name: clusters
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/clusters
+          - name: critical
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/critical
+          - name: critical-findings
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/critical-findings
+          - name: findings
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/findings
+          - name: health
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/health
+          - name: health-level
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/health-level
+          - name: members-online
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/members-online
+          - name: next
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next
+          - name: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+          - name: unknown
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/unknown
+          - name: warnings
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/warnings
+      podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      securityContext:
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: tiphys-calls
+      timeout: "87600h"
+      volumes:
+        - name: tiphys-scratch
+          emptyDir: {}
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
   workflowMetadata:
     annotations:
       workflows.argoproj.io/title: 'Check cluster: {{workflow.parameters.cluster}}'
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/public: "true"
+      tiphys.dev/template: check-cluster
+    labelsFrom:
+      tiphys.dev/cluster:
+        expression: 'workflow.parameters.cluster matches ''^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$'' ? workflow.parameters.cluster : '''''

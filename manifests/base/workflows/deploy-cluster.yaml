@@ -20,6 +20,7 @@ metadata:
     workflows.argoproj.io/title: Deploy cluster
   labels:
     app.kubernetes.io/part-of: tiphys
+    tiphys.dev/public: "true"
 spec:
   activeDeadlineSeconds: 315360000
   arguments:
@@ -967,9 +968,190 @@ spec:
         retryPolicy: OnTransientError
       serviceAccountName: tiphys-notify
       timeout: "120s"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: call
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+          - "--key={{node.name}}"
+          - deploy-cluster
+          - cluster={{inputs.parameters.cluster}}
+          - servers={{inputs.parameters.servers}}
+          - routers={{inputs.parameters.routers}}
+          - version={{inputs.parameters.version}}
+          - mycnf={{inputs.parameters.mycnf}}
+          - storage={{inputs.parameters.storage}}
+          - environment={{inputs.parameters.environment}}
+          - drills={{inputs.parameters.drills}}
+          - backups={{inputs.parameters.backups}}
+          - binlogs={{inputs.parameters.binlogs}}
+          - timeout-seconds={{inputs.parameters.timeout-seconds}}
+          - join-guard={{inputs.parameters.join-guard}}
+          - cpu={{inputs.parameters.cpu}}
+          - memory={{inputs.parameters.memory}}
+          - storage-class={{inputs.parameters.storage-class}}
+          - profile={{inputs.parameters.profile}}
+          - dry-run={{inputs.parameters.dry-run}}
+        command:
+          - step
+          - call
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.7.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.7.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: servers
+            value: "3"
+          - name: routers
+            value: "2"
+          - name: version
+            value: ''
+          - name: mycnf
+            value: ''
+          - name: storage
+            value: "5Gi"
+          - name: environment
+            value: keep
+          - name: drills
+            value: keep
+          - name: backups
+            value: keep
+          - name: binlogs
+            value: keep
+          - name: timeout-seconds
+            value: "600"
+          - name: join-guard
+            value: keep
+          - name: cpu
+            value: ''
+          - name: memory
+            value: ''
+          - name: storage-class
+            value: ''
+          - name: profile
+            value: ''
+          - name: dry-run
+            value: "false"
+      outputs:
+        parameters:
+          - name: run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/run
+          - name: approved-at
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/approved-at
+          - name: change
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/change
+          - name: drills
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/drills
+          - name: git-change
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/git-change
+          - name: manifest
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/manifest
+          - name: members-online
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/members-online
+          - name: next
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next
+          - name: primary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/primary
+          - name: router-address
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/router-address
+          - name: seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/seconds
+          - name: size
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/size
+          - name: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+      podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      securityContext:
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: tiphys-calls
+      timeout: "87600h"
+      volumes:
+        - name: tiphys-scratch
+          emptyDir: {}
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
   workflowMetadata:
     annotations:
       workflows.argoproj.io/title: 'Deploy cluster: {{workflow.parameters.cluster}}'
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/public: "true"
+      tiphys.dev/template: deploy-cluster
+    labelsFrom:
+      tiphys.dev/cluster:
+        expression: 'workflow.parameters.cluster matches ''^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$'' ? workflow.parameters.cluster : '''''

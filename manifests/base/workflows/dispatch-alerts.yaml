@@ -206,3 +206,9 @@ spec:
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: Dispatch alerts
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/template: dispatch-alerts

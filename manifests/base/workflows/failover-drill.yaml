@@ -17,6 +17,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
     tiphys.dev/artifacts: "true"
+    tiphys.dev/public: "true"
 spec:
   activeDeadlineSeconds: 315360000
   arguments:
@@ -722,6 +723,12 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_ARGO_UI_URL
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: argo-ui-url
+                optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_RUNBOOK
@@ -994,6 +1001,12 @@ spec:
               configMapKeyRef:
                 name: tiphys-settings
                 key: installation-id
+                optional: true
+          - name: TIPHYS_ARGO_UI_URL
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: argo-ui-url
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
@@ -1597,9 +1610,215 @@ spec:
         retryPolicy: OnTransientError
       serviceAccountName: tiphys-notify
       timeout: "120s"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: call
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+          - "--key={{node.name}}"
+          - failover-drill
+          - cluster={{inputs.parameters.cluster}}
+          - fault={{inputs.parameters.fault}}
+          - survivor={{inputs.parameters.survivor}}
+          - allow-outage={{inputs.parameters.allow-outage}}
+          - dry-run={{inputs.parameters.dry-run}}
+          - hold-seconds={{inputs.parameters.hold-seconds}}
+          - app-url={{inputs.parameters.app-url}}
+          - app-verify-tls={{inputs.parameters.app-verify-tls}}
+          - max-write-downtime-seconds={{inputs.parameters.max-write-downtime-seconds}}
+          - max-lost-writes={{inputs.parameters.max-lost-writes}}
+          - steady-seconds={{inputs.parameters.steady-seconds}}
+          - settle-seconds={{inputs.parameters.settle-seconds}}
+          - timeout-seconds={{inputs.parameters.timeout-seconds}}
+          - write-interval-ms={{inputs.parameters.write-interval-ms}}
+          - writers={{inputs.parameters.writers}}
+          - readers={{inputs.parameters.readers}}
+          - keep-ledger={{inputs.parameters.keep-ledger}}
+          - abort-no-quorum-seconds={{inputs.parameters.abort-no-quorum-seconds}}
+          - abort-no-primary-seconds={{inputs.parameters.abort-no-primary-seconds}}
+          - abort-write-downtime-seconds={{inputs.parameters.abort-write-downtime-seconds}}
+          - transaction-seconds={{inputs.parameters.transaction-seconds}}
+          - accept={{inputs.parameters.accept}}
+          - max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}
+        command:
+          - step
+          - call
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.7.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.7.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: fault
+          - name: survivor
+            value: primary
+          - name: allow-outage
+            value: "false"
+          - name: dry-run
+            value: "false"
+          - name: hold-seconds
+            value: "30"
+          - name: app-url
+            value: ''
+          - name: app-verify-tls
+            value: "true"
+          - name: max-write-downtime-seconds
+            value: "30"
+          - name: max-lost-writes
+            value: "0"
+          - name: steady-seconds
+            value: "3"
+          - name: settle-seconds
+            value: "2"
+          - name: timeout-seconds
+            value: "0"
+          - name: write-interval-ms
+            value: "20"
+          - name: writers
+            value: "4"
+          - name: readers
+            value: "2"
+          - name: keep-ledger
+            value: "false"
+          - name: abort-no-quorum-seconds
+            value: "30"
+          - name: abort-no-primary-seconds
+            value: "90"
+          - name: abort-write-downtime-seconds
+            value: "0"
+          - name: transaction-seconds
+            value: "20"
+          - name: accept
+            value: ''
+          - name: max-app-downtime-seconds
+            value: ''
+      outputs:
+        parameters:
+          - name: run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/run
+          - name: app-downtime-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/app-downtime-seconds
+          - name: approved-at
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/approved-at
+          - name: ended-sessions
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/ended-sessions
+          - name: in-doubt-writes
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/in-doubt-writes
+          - name: lost-writes
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/lost-writes
+          - name: new-primary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/new-primary
+          - name: next
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next
+          - name: plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/plan
+          - name: read-downtime-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/read-downtime-seconds
+          - name: report
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/report
+          - name: verdict
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/verdict
+          - name: warning
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/warning
+          - name: write-downtime-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/write-downtime-seconds
+          - name: write-outages
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/write-outages
+      podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      securityContext:
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: tiphys-calls
+      timeout: "87600h"
+      volumes:
+        - name: tiphys-scratch
+          emptyDir: {}
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
   workflowMetadata:
     annotations:
       workflows.argoproj.io/title: 'Failover drill: {{workflow.parameters.cluster}}, {{workflow.parameters.fault}}'
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/public: "true"
+      tiphys.dev/template: failover-drill
+    labelsFrom:
+      tiphys.dev/cluster:
+        expression: 'workflow.parameters.cluster matches ''^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$'' ? workflow.parameters.cluster : '''''

@@ -96,3 +96,9 @@ spec:
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: Test notifications
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/template: notify-test

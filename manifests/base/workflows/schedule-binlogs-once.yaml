@@ -440,3 +440,9 @@ spec:
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: Schedule binlog archives once
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/template: schedule-binlogs-once

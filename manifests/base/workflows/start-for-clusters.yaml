@@ -324,3 +324,9 @@ spec:
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: Start for clusters
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/template: start-for-clusters

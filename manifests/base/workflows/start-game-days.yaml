@@ -241,3 +241,9 @@ spec:
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: Start game days
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/template: start-game-days

@@ -7,15 +7,15 @@ from contextlib import suppress
 from typing import Any
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.errors import Conflict, NotFound
-from steps.clients.kube.failures import failures_of
+from steps.clients.kube.errors import NotFound, Unreachable
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import FAILED, is_over, nodes_of, phase_of
+from steps.clients.kube.workflows import is_over, phase_of
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.cluster.model.client import Kube
 from steps.core.errors import Refused
 from steps.core.log import log
-from steps.drills.stop_drills import LABEL, OWNER_UID
+from steps.core.polling import poll
+from steps.orchestration.child_runs import LABEL, OWNER_UID, PAUSE_SECONDS, create_once, stop, stopping
 from steps.orchestration.manifest import run_manifest
 from steps.runbooks.game_day.plan import Entry, child_name
 from steps.runbooks.game_day.state import DrillRun, State
@@ -45,12 +45,10 @@ def manifest(state: State, uid: str, number: int, entry: Entry, parent: Object |
 def start(kube: Kube, workflow: Object) -> Object:
     """Create a drill's Workflow, or return the one from an earlier attempt. Raise Refused if the name is taken."""
     name = name_of(workflow)
-    try:
-        created = kube.create("workflows", workflow)
+    existing, is_new = create_once(kube, workflow)
+    if is_new:
         log("drill-started", run=name)
-        return created
-    except Conflict:
-        existing = kube.get("workflows", name)
+        return existing
     metadata = existing["metadata"]
     if (metadata.get("annotations") or {}).get(OWNER_UID) != workflow["metadata"]["annotations"][OWNER_UID]:
         raise Refused(
@@ -70,13 +68,6 @@ def set_owner(kube: Kube, parent: Object, child: Object) -> None:
     if not child["metadata"].get("ownerReferences"):
         with suppress(NotFound):
             kube.patch("workflows", name_of(child), {"metadata": {"ownerReferences": [owner]}})
-
-
-def failure_message(child: Object) -> str:
-    """Return the error of a drill's failed step, or else the run's own message, which rarely has the cause."""
-    failures = failures_of(nodes_of(child).values()) if phase_of(child) in FAILED else []
-    reasons = " ".join(each.reason for each in failures).rstrip(".")
-    return reasons or str((child.get("status") or {}).get("message") or "")
 
 
 def report_of(bucket: Bucket, child: DrillRun) -> dict[str, Any] | None:
@@ -103,3 +94,26 @@ def copy_page(bucket: Bucket, child: DrillRun, target: str) -> bool:
     except ObjectNotFound:
         return False
     return True
+
+
+def drill_workflows(kube: Kube, game_day: str) -> list[Object]:
+    return kube.all("workflows", f"{LABEL}={game_day}")
+
+
+def stop_all(kube: Kube, game_day: str, limit_seconds: float) -> list[str]:
+    """Stop a game day's drills, wait for them to finish, and return the names of those that did not finish in time."""
+    for child in drill_workflows(kube, game_day):
+        if not is_over(child) and not stopping(child):
+            stop(kube, name_of(child))
+    logged: list[str] = []
+    for _ in poll(limit_seconds, interval=PAUSE_SECONDS):
+        try:
+            running = [name_of(child) for child in drill_workflows(kube, game_day) if not is_over(child)]
+        except Unreachable as error:
+            running = [f"(unknown: {error})"]
+        if running != logged:
+            log("drills-awaited", runs=running)
+            logged = running
+        if not running:
+            break
+    return running

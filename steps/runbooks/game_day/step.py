@@ -10,24 +10,21 @@ process, with one clock.
 
 from __future__ import annotations
 
-import math
 import os
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.errors import Conflict, Unreachable
+from steps.clients.kube.errors import Conflict
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import (
     FAILED,
     artifact_key,
     is_offloaded,
     is_over,
-    lock_wait_message,
     phase_of,
     resume_patch,
-    running_steps,
     suspended_nodes,
 )
 from steps.clients.s3.bucket import Bucket
@@ -41,11 +38,11 @@ from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
 from steps.core.termination import stop_on_sigterm
-from steps.drills import stop_drills
 from steps.drills.facts import kill_switch_message, read_kill_switch
-from steps.drills.stop_drills import stopping
+from steps.orchestration import child_runs
+from steps.orchestration.child_runs import activity_of, failure_message
 from steps.runbooks.game_day import drill_runs, plan, state
-from steps.runbooks.game_day.drill_runs import failure_message, report_of, set_owner
+from steps.runbooks.game_day.drill_runs import report_of, set_owner
 from steps.runbooks.game_day.options import SequenceOptions
 from steps.runbooks.game_day.options import workflow as workflow_option
 from steps.runbooks.game_day.state import DrillRun, State, now
@@ -197,15 +194,7 @@ class GameDay:
         logged_at = 0.0
         stop_by: float | None = None
         logged_activity = ""
-        for elapsed in polling.poll(math.inf, interval=PAUSE_SECONDS):
-            try:
-                workflow = self._kube.find("workflows", child.run)
-            except Unreachable as error:
-                log("api-server-unreachable", why=str(error))
-                continue
-            if workflow is None:
-                child.phase, child.message = "Gone", "the drill's run was deleted"
-                return
+        for elapsed, workflow in child_runs.follow(self._kube, child.run, PAUSE_SECONDS):
             child.phase = phase_of(workflow)
             child.message = child.message or failure_message(workflow)
             if is_over(workflow):
@@ -213,7 +202,7 @@ class GameDay:
                 return
             if self._approve(workflow):
                 continue
-            if (activity := _activity(workflow)) != logged_activity or elapsed - logged_at >= STATUS_INTERVAL:
+            if (activity := activity_of(workflow)) != logged_activity or elapsed - logged_at >= STATUS_INTERVAL:
                 log("drill-running", number=number, run=child.run, at=activity, seconds=round(elapsed))
                 logged_activity, logged_at = activity, elapsed
             if stop_by is None and (reason := self._stop_child(elapsed)):
@@ -221,12 +210,13 @@ class GameDay:
                 if elapsed <= self._rules.drill_limit_seconds:
                     self.state.stopped = self.state.stopped or reason
                 child.message = reason
-                stop_drills.stop(self._kube, child.run)
+                child_runs.stop(self._kube, child.run)
                 stop_by = elapsed + STOP_SECONDS
             if stop_by is not None and elapsed > stop_by:
                 child.message += f"; the drill was still running {STOP_SECONDS:.0f} s after the stop request"
                 self.state.stopped = self.state.stopped or child.message
                 return
+        child.phase, child.message = "Gone", "the drill's run was deleted"
 
     def _stop_child(self, seconds: float) -> str:
         """Return the reason why the running drill must be stopped now, or an empty string."""
@@ -261,7 +251,7 @@ class GameDay:
         if parent is None:
             # If this step runs under Argo and its Workflow object is missing, the game day was deleted.
             return "the game day was deleted" if os.environ.get("TIPHYS_WORKFLOW") else ""
-        if stopping(parent) or parent["metadata"].get("deletionTimestamp"):
+        if child_runs.is_abandoned(parent):
             return "the game day was stopped"
         return ""
 
@@ -275,8 +265,7 @@ class GameDay:
             Temporary: This process must exit, but the game day was not stopped.
         """
         if reason := self._stop_reason():
-            parent = self._parent()
-            if parent is None or stopping(parent) or parent["metadata"].get("deletionTimestamp"):
+            if child_runs.is_abandoned(self._parent()):
                 return "the game day was stopped"
             if os.environ.get("TIPHYS_WORKFLOW"):
                 raise Temporary(f"{reason}, but the game day was not stopped. It resumes when this step is restarted.")
@@ -297,20 +286,6 @@ def _report_key(drill: Object, extension: str) -> str:
     return artifact_key(drill, f"report-{extension}")
 
 
-def _activity(workflow: Object) -> str:
-    """Describe what a drill's Workflow is currently doing, for the log."""
-    if suspended_nodes(workflow):
-        return "waiting for approval: tiphys resume {name} -p approve=YES|NO -n {namespace}".format(
-            **workflow["metadata"]
-        )
-    if is_offloaded(workflow):
-        return "its steps are only in Argo's database; if it waits for approval, answer in the Argo UI"
-    if steps := running_steps(workflow):
-        return ", ".join(steps)
-    message = lock_wait_message(workflow) or str((workflow.get("status") or {}).get("message") or "")
-    return message or (phase_of(workflow) or "Pending").lower()
-
-
 @dataclass(frozen=True)
 class GameDayStopOutputs:
     left: str = parameter("Names of the drills that did not stop in time. Empty if all stopped.")
@@ -321,7 +296,7 @@ class GameDayStopOutputs:
 @workflow_option
 def game_day_stop(namespace: str, workflow: str) -> GameDayStopOutputs:
     """Stop a game day's running drills, and wait until each has rolled back its changes."""
-    running = stop_drills.stop_all(client.connect(namespace), workflow, STOP_ALL_SECONDS)
+    running = drill_runs.stop_all(client.connect(namespace), workflow, STOP_ALL_SECONDS)
     if running:
         raise Temporary(
             f"These drills were still running {STOP_ALL_SECONDS:.0f} s after the stop request: {', '.join(running)}. "

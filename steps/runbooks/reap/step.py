@@ -40,9 +40,9 @@ from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
 from steps.core.runbook import Declaration, lock_owner
 from steps.core.timestamps import parse_time
-from steps.drills import stop_drills
 from steps.drills.faults import partition
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
+from steps.orchestration import child_runs
 from steps.orchestration.notify.sweep import sweeping
 from steps.orchestration.rollback import step as rollback
 from steps.orchestration.schedules.backups import start_due_backup
@@ -188,10 +188,10 @@ class _Reaper:
                     start_due_backup(self.kube, cluster, self.found.runs, self.found.at)
 
     def stop_orphaned_drills(self) -> None:
-        """Stop drills that are still running after their game day has ended. Each one rolls back its own changes."""
-        for run in stop_drills.orphans(self.found.runs):
+        """Stop the runs whose game day or caller has ended. Each one rolls back its own changes."""
+        for run in child_runs.orphans(self.found.runs):
             with self.errors.collect(run=run, what="orphaned drill of a game day"):
-                stop_drills.stop(self.kube, run)
+                child_runs.stop(self.kube, run)
                 self.count += 1
 
     def delete_stuck_runs(self) -> None:

@@ -32,7 +32,7 @@ from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
-from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL
+from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL
 from steps.orchestration.schedules.mirrors import mirror_verification, select_mirrors
 from steps.orchestration.schedules.start import (
     BACKUP,
@@ -141,7 +141,7 @@ def _age_problems(
     problems = []
     for cluster in clusters:
         name, namespace = cluster.name, cluster.namespace
-        before = kube.all("workflows", f"{CLUSTER_LABEL}={name},{TEMPLATE_LABEL}={template}")
+        before = kube.all("workflows", f"{CLUSTER_LABEL}={name},{TEMPLATE_LABEL}={template},{TRIGGER_LABEL}=schedule")
         first = not [run for run in before if run["metadata"]["name"] not in runs]
         own_limit = backup_limit(cluster, catalog.at, limit) if template == BACKUP else limit
         problem = age_problem(

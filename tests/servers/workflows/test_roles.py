@@ -134,6 +134,8 @@ ACCOUNTS_BY_MODULE = {
         "tiphys-binlogs",
         REBUILDS,
     ],
+    "cluster/model/policy/approval.py": [GAME_DAYS, DRAINS],
+    "drills/facts.py": [RUNBOOKS, GAME_DAYS],
     "drills/guards.py": [RUNBOOKS, GAME_DAYS],
     "cluster/locks/cluster_lock.py": [RUNBOOKS, VERIFICATIONS, REAP, CONFIG, UPGRADES, REBUILDS],
     "cluster/locks/hold.py": [RUNBOOKS, VERIFICATIONS, REAP, CONFIG, UPGRADES, REBUILDS],
@@ -152,7 +154,8 @@ ACCOUNTS_BY_MODULE = {
     "drills/target.py": [RUNBOOKS],
     "orchestration/rollback/step.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS],
     "drills/workload/verification.py": [SET_RESOURCES, RUNBOOKS, UPGRADES],
-    "drills/stop_drills.py": [GAME_DAYS, REAP],
+    "orchestration/call.py": ["tiphys-calls"],
+    "orchestration/child_runs.py": [GAME_DAYS, REAP, "tiphys-calls"],
     "orchestration/inspection/triggers.py": [RUNBOOKS],
     "cluster/model/credentials.py": [
         RUNBOOKS,
@@ -223,7 +226,7 @@ ACCOUNTS_BY_MODULE = {
 USED_BY_EVERY_CHANGE = [
     *(f"cluster/{name}.py" for name in ("model/credentials", "model/tls", "state/topology", "state/waiting")),
     *(f"cluster/locks/{name}.py" for name in ("cluster_lock", "hold", "journal")),
-    *(f"cluster/model/policy/{name}.py" for name in ("declared", "protection")),
+    *(f"cluster/model/policy/{name}.py" for name in ("approval", "declared", "protection")),
     "orchestration/rollback/step.py",
 ]
 """The modules that run under the account of every runbook that changes a cluster."""

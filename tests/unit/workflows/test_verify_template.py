@@ -68,7 +68,7 @@ def test_outputs_are_global_and_steps_get_only_the_secrets_they_need(spec: dict[
         if "container" in template
     }
     with_s3 = {name for name, env in variables.items() if "S3_BUCKET" in env}
-    assert with_s3 == set(variables) - {"verify-scratch", "verify-remove", "tiphys-notify"}
+    assert with_s3 == set(variables) - {"verify-scratch", "verify-remove", "tiphys-notify", "call"}
     with_key = {name for name, env in variables.items() if "TIPHYS_BACKUP_KEY" in env}
     assert with_key == {"verify-prepare", "verify-restore", "verify-checks", "verify-replay"}
 

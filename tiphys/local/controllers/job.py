@@ -109,5 +109,6 @@ class JobController(ResourceController):
     def _pod(self, job: dict[str, Any]) -> dict[str, Any]:
         name = job["metadata"]["name"]
         pod = pod_from_template(job["spec"]["template"], job, {"job-name": name, "batch.kubernetes.io/job-name": name})
+        pod["metadata"]["labels"]["batch.kubernetes.io/controller-uid"] = job["metadata"]["uid"]
         pod["metadata"]["name"] = f"{name}-{random_suffix()}"
         return pod

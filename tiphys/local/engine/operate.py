@@ -22,7 +22,7 @@ from datetime import datetime
 from steps.clients.kube.api import Object
 from steps.core.timestamps import format_time
 from tiphys.local.engine.execute import execute, workflow_deadline
-from tiphys.local.engine.expression import evaluate_bool
+from tiphys.local.engine.expression import evaluate, evaluate_bool
 from tiphys.local.engine.locks import Locks, lock_keys
 from tiphys.local.engine.model import (
     COMPLETED_LABEL,
@@ -85,7 +85,7 @@ def advance(workflow: Object, pods: Mapping[str, PodView], now: datetime, lookup
         if not status.get("phase"):
             _label(copy, spec, variables)
             variables = workflow_variables(copy, spec, values, now)
-    except (SpecError, UnresolvedError) as error:
+    except (SpecError, UnresolvedError, ExpressionError) as error:
         _end(copy, "Error", str(error), now)
         return Outcome(copy, stop=[view.pod["metadata"]["name"] for view in pods.values()], release=_holders(copy))
     run = Run(copy, spec, variables, pods, lookup, locks, now)
@@ -119,6 +119,8 @@ def _label(workflow: Object, spec: Object, variables: Mapping[str, object]) -> N
     for part in ("labels", "annotations"):
         if items := metadata.get(part):
             meta[part] = {**(meta.get(part) or {}), **substitute(items, variables)}
+    for name, source in (metadata.get("labelsFrom") or {}).items():
+        meta.setdefault("labels", {})[name] = evaluate(source["expression"], variables)
     if reference := workflow["spec"].get("workflowTemplateRef"):
         meta.setdefault("labels", {})[TEMPLATE_LABEL] = reference["name"]
 

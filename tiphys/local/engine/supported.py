@@ -112,6 +112,7 @@ _TEMPLATE = {
     "affinity": ANY,
     "tolerations": ANY,
     "serviceAccountName": ANY,
+    "podSpecPatch": TEXT,
 }
 _SPEC = {
     "workflowTemplateRef": {"name": NAME, "clusterScope": ANY},
@@ -137,7 +138,7 @@ _SPEC = {
     "tolerations": ANY,
     "shutdown": TEXT,
     "suspend": ANY,
-    "workflowMetadata": _METADATA,
+    "workflowMetadata": {**_METADATA, "labelsFrom": ANY},
     "podMetadata": _METADATA,
     "ttlStrategy": {"secondsAfterCompletion": ANY, "secondsAfterSuccess": ANY, "secondsAfterFailure": ANY},
     "artifactRepositoryRef": {"configMap": ANY, "key": ANY},
@@ -222,6 +223,7 @@ def check_spec(spec: Object, path: str = "spec", complete: bool = True) -> list[
             errors.append(f"{template_path}.name: duplicate template name {template['name']!r}")
         names.add(template["name"])
         errors += _check_template(template, template_path)
+        errors += _check_patch(template.get("podSpecPatch"), f"{template_path}.podSpecPatch")
     return errors
 
 

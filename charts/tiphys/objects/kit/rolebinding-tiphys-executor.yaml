@@ -51,6 +51,9 @@ subjects:
     name: tiphys-game-days
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount
+    name: tiphys-calls
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
     name: tiphys-config
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount

@@ -356,3 +356,9 @@ spec:
   workflowMetadata:
     annotations:
       workflows.argoproj.io/title: 'Auto-repair: {{workflow.parameters.cluster}}'
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/template: auto-repair
+    labelsFrom:
+      tiphys.dev/cluster:
+        expression: 'workflow.parameters.cluster matches ''^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$'' ? workflow.parameters.cluster : '''''

@@ -16,6 +16,7 @@ metadata:
     workflows.argoproj.io/title: Backup
   labels:
     app.kubernetes.io/part-of: tiphys
+    tiphys.dev/public: "true"
   namespace: '@NAMESPACE@'
 spec:
   activeDeadlineSeconds: 315360000
@@ -72,6 +73,12 @@ spec:
       - name: base-age-days
         description: With differential=true, take a new base if the last one has this age. 0 takes one now.
         value: "7"
+      - name: keep-days
+        description: Keep the backup for this many days, whatever the retention rules say. With 0, only those rules apply.
+        value: "0"
+      - name: note
+        description: With keep-days, why the backup is kept. Lists show this text.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: backup
@@ -175,6 +182,8 @@ spec:
           - "--exact-json={{inputs.parameters.exact-json}}"
           - "--differential={{inputs.parameters.differential}}"
           - "--base-age-days={{inputs.parameters.base-age-days}}"
+          - "--keep-days={{inputs.parameters.keep-days}}"
+          - "--note={{inputs.parameters.note}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -346,6 +355,8 @@ spec:
           - name: exact-json
           - name: differential
           - name: base-age-days
+          - name: keep-days
+          - name: note
       outputs:
         parameters:
           - name: backup
@@ -574,9 +585,180 @@ spec:
         retryPolicy: OnTransientError
       serviceAccountName: tiphys-notify
       timeout: "120s"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: call
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+          - "--key={{node.name}}"
+          - backup
+          - cluster={{inputs.parameters.cluster}}
+          - include={{inputs.parameters.include}}
+          - exclude={{inputs.parameters.exclude}}
+          - parallel={{inputs.parameters.parallel}}
+          - method={{inputs.parameters.method}}
+          - server={{inputs.parameters.server}}
+          - rate-limit={{inputs.parameters.rate-limit}}
+          - lock-timeout={{inputs.parameters.lock-timeout}}
+          - memory={{inputs.parameters.memory}}
+          - allow-diverged={{inputs.parameters.allow-diverged}}
+          - exact-json={{inputs.parameters.exact-json}}
+          - differential={{inputs.parameters.differential}}
+          - base-age-days={{inputs.parameters.base-age-days}}
+          - keep-days={{inputs.parameters.keep-days}}
+          - note={{inputs.parameters.note}}
+        command:
+          - step
+          - call
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.7.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: include
+            value: ''
+          - name: exclude
+            value: ''
+          - name: parallel
+            value: "4"
+          - name: method
+            value: tiphys
+          - name: server
+            value: ''
+          - name: rate-limit
+            value: "0"
+          - name: lock-timeout
+            value: "30"
+          - name: memory
+            value: "256"
+          - name: allow-diverged
+            value: "false"
+          - name: exact-json
+            value: "true"
+          - name: differential
+            value: "false"
+          - name: base-age-days
+            value: "7"
+          - name: keep-days
+            value: "0"
+          - name: note
+            value: ''
+      outputs:
+        parameters:
+          - name: run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/run
+          - name: backup
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/backup
+          - name: base
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/base
+          - name: base-choice
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/base-choice
+          - name: behind
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/behind
+          - name: bytes
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/bytes
+          - name: data-age-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/data-age-seconds
+          - name: inexact
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/inexact
+          - name: next
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next
+          - name: omitted
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/omitted
+          - name: rows
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/rows
+          - name: seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/seconds
+      podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      securityContext:
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: tiphys-calls
+      timeout: "87600h"
+      volumes:
+        - name: tiphys-scratch
+          emptyDir: {}
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
   workflowMetadata:
     annotations:
       workflows.argoproj.io/title: 'Backup: {{workflow.parameters.cluster}}'
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/public: "true"
+      tiphys.dev/template: backup
+    labelsFrom:
+      tiphys.dev/cluster:
+        expression: 'workflow.parameters.cluster matches ''^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$'' ? workflow.parameters.cluster : '''''

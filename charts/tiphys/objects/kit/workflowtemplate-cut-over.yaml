@@ -13,6 +13,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
     tiphys.dev/artifacts: "true"
+    tiphys.dev/public: "true"
   namespace: '@NAMESPACE@'
 spec:
   activeDeadlineSeconds: 315360000
@@ -339,6 +340,12 @@ spec:
               configMapKeyRef:
                 name: tiphys-settings
                 key: installation-id
+                optional: true
+          - name: TIPHYS_ARGO_UI_URL
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: argo-ui-url
                 optional: true
           - name: TIPHYS_OPTIONAL_REPORTS
             value: "true"
@@ -856,9 +863,128 @@ spec:
         retryPolicy: OnTransientError
       serviceAccountName: tiphys-notify
       timeout: "120s"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: call
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+          - "--key={{node.name}}"
+          - cut-over
+          - cluster={{inputs.parameters.cluster}}
+          - max-lag-seconds={{inputs.parameters.max-lag-seconds}}
+          - wait-seconds={{inputs.parameters.wait-seconds}}
+          - accept={{inputs.parameters.accept}}
+          - accept-users={{inputs.parameters.accept-users}}
+          - dry-run={{inputs.parameters.dry-run}}
+        command:
+          - step
+          - call
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.7.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: max-lag-seconds
+            value: "10"
+          - name: wait-seconds
+            value: "1800"
+          - name: accept
+            value: ''
+          - name: accept-users
+            value: ''
+          - name: dry-run
+      outputs:
+        parameters:
+          - name: run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/run
+          - name: address
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/address
+          - name: approved-at
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/approved-at
+          - name: next
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next
+          - name: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+          - name: write-downtime-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/write-downtime-seconds
+      podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      securityContext:
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: tiphys-calls
+      timeout: "87600h"
+      volumes:
+        - name: tiphys-scratch
+          emptyDir: {}
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
   workflowMetadata:
     annotations:
       workflows.argoproj.io/title: 'Cut over: {{workflow.parameters.cluster}}'
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/public: "true"
+      tiphys.dev/template: cut-over
+    labelsFrom:
+      tiphys.dev/cluster:
+        expression: 'workflow.parameters.cluster matches ''^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$'' ? workflow.parameters.cluster : '''''

@@ -222,3 +222,9 @@ spec:
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: Dispatch a failure
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/template: dispatch-failure

@@ -344,3 +344,9 @@ spec:
   workflowMetadata:
     annotations:
       workflows.argoproj.io/title: 'Follow an archive: {{workflow.parameters.cluster}}'
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/template: follow-archive
+    labelsFrom:
+      tiphys.dev/cluster:
+        expression: 'workflow.parameters.cluster matches ''^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$'' ? workflow.parameters.cluster : '''''

@@ -19,6 +19,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
     tiphys.dev/artifacts: "true"
+    tiphys.dev/public: "true"
   namespace: '@NAMESPACE@'
 spec:
   activeDeadlineSeconds: 315360000
@@ -219,6 +220,12 @@ spec:
               configMapKeyRef:
                 name: tiphys-settings
                 key: installation-id
+                optional: true
+          - name: TIPHYS_ARGO_UI_URL
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: argo-ui-url
                 optional: true
           - name: TIPHYS_OPTIONAL_REPORTS
             value: "true"
@@ -490,9 +497,138 @@ spec:
         retryPolicy: OnTransientError
       serviceAccountName: tiphys-notify
       timeout: "120s"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: call
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+          - "--key={{node.name}}"
+          - incident-report
+          - cluster={{inputs.parameters.cluster}}
+          - reason={{inputs.parameters.reason}}
+          - since={{inputs.parameters.since}}
+          - wait-seconds={{inputs.parameters.wait-seconds}}
+          - operator-namespace={{inputs.parameters.operator-namespace}}
+        command:
+          - step
+          - call
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.7.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: reason
+            value: ''
+          - name: since
+            value: "1h"
+          - name: wait-seconds
+            value: "45"
+          - name: operator-namespace
+            value: mysql-operator
+      outputs:
+        parameters:
+          - name: run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/run
+          - name: advice
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/advice
+          - name: auto-repair
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/auto-repair
+          - name: cause
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/cause
+          - name: health
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/health
+          - name: next
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next
+          - name: primary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/primary
+          - name: report
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/report
+          - name: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+      podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      securityContext:
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: tiphys-calls
+      timeout: "87600h"
+      volumes:
+        - name: tiphys-scratch
+          emptyDir: {}
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
   workflowMetadata:
     annotations:
       workflows.argoproj.io/title: 'Incident report: {{workflow.parameters.cluster}}'
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/public: "true"
+      tiphys.dev/template: incident-report
+    labelsFrom:
+      tiphys.dev/cluster:
+        expression: 'workflow.parameters.cluster matches ''^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$'' ? workflow.parameters.cluster : '''''

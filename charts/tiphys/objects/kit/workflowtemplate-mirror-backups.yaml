@@ -15,6 +15,7 @@ metadata:
     workflows.argoproj.io/title: Mirror backups
   labels:
     app.kubernetes.io/part-of: tiphys
+    tiphys.dev/public: "true"
   namespace: '@NAMESPACE@'
 spec:
   activeDeadlineSeconds: 315360000
@@ -426,9 +427,160 @@ spec:
         retryPolicy: OnTransientError
       serviceAccountName: tiphys-notify
       timeout: "120s"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: call
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+          - "--key={{node.name}}"
+          - mirror-backups
+          - cluster={{inputs.parameters.cluster}}
+          - to-bucket={{inputs.parameters.to-bucket}}
+          - from-bucket={{inputs.parameters.from-bucket}}
+          - from-namespace={{inputs.parameters.from-namespace}}
+          - min-age-days={{inputs.parameters.min-age-days}}
+          - keep-last={{inputs.parameters.keep-last}}
+          - keep-daily={{inputs.parameters.keep-daily}}
+          - keep-weekly={{inputs.parameters.keep-weekly}}
+          - keep-monthly={{inputs.parameters.keep-monthly}}
+          - adopt={{inputs.parameters.adopt}}
+          - max-age-hours={{inputs.parameters.max-age-hours}}
+          - verify-weekly={{inputs.parameters.verify-weekly}}
+          - follow={{inputs.parameters.follow}}
+          - dry-run={{inputs.parameters.dry-run}}
+          - forget={{inputs.parameters.forget}}
+        command:
+          - step
+          - call
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.7.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: to-bucket
+            value: ''
+          - name: from-bucket
+            value: ''
+          - name: from-namespace
+            value: ''
+          - name: min-age-days
+            value: ''
+          - name: keep-last
+            value: ''
+          - name: keep-daily
+            value: ''
+          - name: keep-weekly
+            value: ''
+          - name: keep-monthly
+            value: ''
+          - name: adopt
+            value: ''
+          - name: max-age-hours
+            value: "78"
+          - name: verify-weekly
+            value: "false"
+          - name: follow
+            value: "false"
+          - name: dry-run
+            value: "false"
+          - name: forget
+            value: "false"
+      outputs:
+        parameters:
+          - name: run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/run
+          - name: copied
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/copied
+          - name: gaps
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/gaps
+          - name: next
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next
+          - name: plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/plan
+          - name: recoverable-until
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/recoverable-until
+          - name: removed
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/removed
+      podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      securityContext:
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: tiphys-calls
+      timeout: "87600h"
+      volumes:
+        - name: tiphys-scratch
+          emptyDir: {}
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
   workflowMetadata:
     annotations:
       workflows.argoproj.io/title: 'Mirror backups: {{workflow.parameters.cluster}}'
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/public: "true"
+      tiphys.dev/template: mirror-backups
+    labelsFrom:
+      tiphys.dev/cluster:
+        expression: 'workflow.parameters.cluster matches ''^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$'' ? workflow.parameters.cluster : '''''

@@ -318,3 +318,9 @@ spec:
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: Reap once
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/template: reap-once

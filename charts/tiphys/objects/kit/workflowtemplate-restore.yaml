@@ -25,6 +25,7 @@ metadata:
     workflows.argoproj.io/title: Restore a backup
   labels:
     app.kubernetes.io/part-of: tiphys
+    tiphys.dev/public: "true"
   namespace: '@NAMESPACE@'
 spec:
   activeDeadlineSeconds: 315360000
@@ -2760,9 +2761,338 @@ spec:
         retryPolicy: OnTransientError
       serviceAccountName: tiphys-notify
       timeout: "120s"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: call
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+          - "--key={{node.name}}"
+          - restore
+          - cluster={{inputs.parameters.cluster}}
+          - backup={{inputs.parameters.backup}}
+          - from-cluster={{inputs.parameters.from-cluster}}
+          - create={{inputs.parameters.create}}
+          - schemas={{inputs.parameters.schemas}}
+          - tables={{inputs.parameters.tables}}
+          - replace={{inputs.parameters.replace}}
+          - invisible-key={{inputs.parameters.invisible-key}}
+          - accept-missing={{inputs.parameters.accept-missing}}
+          - parallel={{inputs.parameters.parallel}}
+          - keep-events-disabled={{inputs.parameters.keep-events-disabled}}
+          - until={{inputs.parameters.until}}
+          - until-gtid={{inputs.parameters.until-gtid}}
+          - before-gtid={{inputs.parameters.before-gtid}}
+          - skip-gtid={{inputs.parameters.skip-gtid}}
+          - like={{inputs.parameters.like}}
+          - servers={{inputs.parameters.servers}}
+          - routers={{inputs.parameters.routers}}
+          - version={{inputs.parameters.version}}
+          - mycnf={{inputs.parameters.mycnf}}
+          - storage={{inputs.parameters.storage}}
+          - environment={{inputs.parameters.environment}}
+          - drills={{inputs.parameters.drills}}
+          - backups={{inputs.parameters.backups}}
+          - binlogs={{inputs.parameters.binlogs}}
+          - timeout-seconds={{inputs.parameters.timeout-seconds}}
+          - join-guard={{inputs.parameters.join-guard}}
+          - clone={{inputs.parameters.clone}}
+          - abandon={{inputs.parameters.abandon}}
+          - dry-run={{inputs.parameters.dry-run}}
+          - from-bucket={{inputs.parameters.from-bucket}}
+          - from-namespace={{inputs.parameters.from-namespace}}
+          - cpu={{inputs.parameters.cpu}}
+          - memory={{inputs.parameters.memory}}
+          - storage-class={{inputs.parameters.storage-class}}
+          - profile={{inputs.parameters.profile}}
+        command:
+          - step
+          - call
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.7.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: from-cluster
+            value: ''
+          - name: create
+            value: "false"
+          - name: schemas
+            value: ''
+          - name: tables
+            value: ''
+          - name: replace
+            value: "false"
+          - name: invisible-key
+            value: "false"
+          - name: accept-missing
+            value: "false"
+          - name: parallel
+            value: "4"
+          - name: keep-events-disabled
+            value: "false"
+          - name: until
+            value: ''
+          - name: until-gtid
+            value: ''
+          - name: before-gtid
+            value: ''
+          - name: skip-gtid
+            value: ''
+          - name: like
+            value: ''
+          - name: servers
+            value: "3"
+          - name: routers
+            value: "2"
+          - name: version
+            value: ''
+          - name: mycnf
+            value: ''
+          - name: storage
+            value: "5Gi"
+          - name: environment
+            value: keep
+          - name: drills
+            value: keep
+          - name: backups
+            value: keep
+          - name: binlogs
+            value: keep
+          - name: timeout-seconds
+            value: "600"
+          - name: join-guard
+            value: keep
+          - name: clone
+            value: auto
+          - name: abandon
+            value: "false"
+          - name: dry-run
+            value: "false"
+          - name: from-bucket
+            value: ''
+          - name: from-namespace
+            value: ''
+          - name: cpu
+            value: ''
+          - name: memory
+            value: ''
+          - name: storage-class
+            value: ''
+          - name: profile
+            value: ''
+      outputs:
+        parameters:
+          - name: run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/run
+          - name: accounts-created
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/accounts-created
+          - name: accounts-skipped
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/accounts-skipped
+          - name: approved-at
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/approved-at
+          - name: aside
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/aside
+          - name: backup
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/backup
+          - name: change
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/change
+          - name: checked
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/checked
+          - name: disabled-events
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/disabled-events
+          - name: drills
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/drills
+          - name: git-change
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/git-change
+          - name: gtid
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/gtid
+          - name: gtids-taken
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/gtids-taken
+          - name: last-committed
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/last-committed
+          - name: last-gtid
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/last-gtid
+          - name: left-out
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/left-out
+          - name: manifest
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/manifest
+          - name: members-online
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/members-online
+          - name: missing-objects
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/missing-objects
+          - name: next
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next
+          - name: next-committed
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next-committed
+          - name: next-gtid
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next-gtid
+          - name: not-copied
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/not-copied
+          - name: old-rows
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/old-rows
+          - name: plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/plan
+          - name: prepared-xa
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/prepared-xa
+          - name: primary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/primary
+          - name: rejected-secrets
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/rejected-secrets
+          - name: router-address
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/router-address
+          - name: rows
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/rows
+          - name: seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/seconds
+          - name: seconds-applied
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/seconds-applied
+          - name: size
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/size
+          - name: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+          - name: transactions
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/transactions
+          - name: verdict
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/verdict
+      podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      securityContext:
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: tiphys-calls
+      timeout: "87600h"
+      volumes:
+        - name: tiphys-scratch
+          emptyDir: {}
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
   workflowMetadata:
     annotations:
       workflows.argoproj.io/title: 'Restore a backup: {{workflow.parameters.cluster}}'
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/public: "true"
+      tiphys.dev/template: restore
+    labelsFrom:
+      tiphys.dev/cluster:
+        expression: 'workflow.parameters.cluster matches ''^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$'' ? workflow.parameters.cluster : '''''

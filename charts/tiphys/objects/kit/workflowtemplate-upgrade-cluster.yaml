@@ -19,6 +19,7 @@ metadata:
     workflows.argoproj.io/title: Upgrade cluster
   labels:
     app.kubernetes.io/part-of: tiphys
+    tiphys.dev/public: "true"
   namespace: '@NAMESPACE@'
 spec:
   activeDeadlineSeconds: 315360000
@@ -447,6 +448,8 @@ spec:
           - "--exact-json={{inputs.parameters.exact-json}}"
           - "--differential={{inputs.parameters.differential}}"
           - "--base-age-days={{inputs.parameters.base-age-days}}"
+          - "--keep-days={{inputs.parameters.keep-days}}"
+          - "--note={{inputs.parameters.note}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -629,6 +632,8 @@ spec:
           - name: exact-json
           - name: differential
           - name: base-age-days
+          - name: keep-days
+          - name: note
           - name: can-ask
             value: "false"
       outputs:
@@ -1277,6 +1282,10 @@ spec:
                   value: "false"
                 - name: base-age-days
                   value: "7"
+                - name: keep-days
+                  value: "0"
+                - name: note
+                  value: ''
             template: backup
             when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true && {{steps.check-upgrade.outputs.parameters.needs-backup}} == true)'
         - - name: upgrade-cluster
@@ -1454,9 +1463,210 @@ spec:
         retryPolicy: OnTransientError
       serviceAccountName: tiphys-notify
       timeout: "120s"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: call
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+          - "--key={{node.name}}"
+          - upgrade-cluster
+          - cluster={{inputs.parameters.cluster}}
+          - version={{inputs.parameters.version}}
+          - backup-max-age={{inputs.parameters.backup-max-age}}
+          - make-backup={{inputs.parameters.make-backup}}
+          - accept={{inputs.parameters.accept}}
+          - measure={{inputs.parameters.measure}}
+          - allow-outage={{inputs.parameters.allow-outage}}
+          - dry-run={{inputs.parameters.dry-run}}
+          - sync-paused={{inputs.parameters.sync-paused}}
+          - member-timeout-seconds={{inputs.parameters.member-timeout-seconds}}
+          - transaction-seconds={{inputs.parameters.transaction-seconds}}
+          - rehearse={{inputs.parameters.rehearse}}
+        command:
+          - step
+          - call
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.7.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: version
+          - name: backup-max-age
+            value: "24h"
+          - name: make-backup
+            value: "false"
+          - name: accept
+            value: ''
+          - name: measure
+            value: "true"
+          - name: allow-outage
+            value: "false"
+          - name: dry-run
+            value: "false"
+          - name: sync-paused
+            value: "false"
+          - name: member-timeout-seconds
+            value: "0"
+          - name: transaction-seconds
+            value: "20"
+          - name: rehearse
+            value: "true"
+      outputs:
+        parameters:
+          - name: run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/run
+          - name: approved-at
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/approved-at
+          - name: backup
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/backup
+          - name: base
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/base
+          - name: base-choice
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/base-choice
+          - name: behind
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/behind
+          - name: bytes
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/bytes
+          - name: data-age-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/data-age-seconds
+          - name: git-change
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/git-change
+          - name: in-doubt-writes
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/in-doubt-writes
+          - name: inexact
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/inexact
+          - name: lost-writes
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/lost-writes
+          - name: new-primary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/new-primary
+          - name: next
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next
+          - name: old-version
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/old-version
+          - name: omitted
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/omitted
+          - name: rows
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/rows
+          - name: seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/seconds
+          - name: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+          - name: upgraded
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/upgraded
+          - name: version
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/version
+          - name: write-downtime-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/write-downtime-seconds
+      podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      securityContext:
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: tiphys-calls
+      timeout: "87600h"
+      volumes:
+        - name: tiphys-scratch
+          emptyDir: {}
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
   workflowMetadata:
     annotations:
       workflows.argoproj.io/title: 'Upgrade cluster: {{workflow.parameters.cluster}}'
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/public: "true"
+      tiphys.dev/template: upgrade-cluster
+    labelsFrom:
+      tiphys.dev/cluster:
+        expression: 'workflow.parameters.cluster matches ''^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$'' ? workflow.parameters.cluster : '''''

@@ -21,6 +21,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
     tiphys.dev/artifacts: "true"
+    tiphys.dev/public: "true"
   namespace: '@NAMESPACE@'
 spec:
   activeDeadlineSeconds: 315360000
@@ -1448,6 +1449,12 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_ARGO_UI_URL
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: argo-ui-url
+                optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_RUNBOOK
@@ -1681,6 +1688,12 @@ spec:
               configMapKeyRef:
                 name: tiphys-settings
                 key: installation-id
+                optional: true
+          - name: TIPHYS_ARGO_UI_URL
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: argo-ui-url
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
@@ -2023,9 +2036,168 @@ spec:
         retryPolicy: OnTransientError
       serviceAccountName: tiphys-notify
       timeout: "120s"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: call
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+          - "--key={{node.name}}"
+          - verify-backup
+          - cluster={{inputs.parameters.cluster}}
+          - backup={{inputs.parameters.backup}}
+          - mode={{inputs.parameters.mode}}
+          - servers={{inputs.parameters.servers}}
+          - queries={{inputs.parameters.queries}}
+          - query-seconds={{inputs.parameters.query-seconds}}
+          - max-rto={{inputs.parameters.max-rto}}
+          - max-age={{inputs.parameters.max-age}}
+          - parallel={{inputs.parameters.parallel}}
+          - timeout-seconds={{inputs.parameters.timeout-seconds}}
+          - compare={{inputs.parameters.compare}}
+          - compare-server={{inputs.parameters.compare-server}}
+          - rate-limit={{inputs.parameters.rate-limit}}
+          - from-bucket={{inputs.parameters.from-bucket}}
+          - from-namespace={{inputs.parameters.from-namespace}}
+        command:
+          - step
+          - call
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.7.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+            value: latest
+          - name: mode
+            value: full
+          - name: servers
+            value: "1"
+          - name: queries
+            value: ''
+          - name: query-seconds
+            value: "60"
+          - name: max-rto
+            value: ''
+          - name: max-age
+            value: ''
+          - name: parallel
+            value: "4"
+          - name: timeout-seconds
+            value: "900"
+          - name: compare
+            value: backup
+          - name: compare-server
+            value: ''
+          - name: rate-limit
+            value: "0"
+          - name: from-bucket
+            value: ''
+          - name: from-namespace
+            value: ''
+      outputs:
+        parameters:
+          - name: run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/run
+          - name: backup
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/backup
+          - name: comparison
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/comparison
+          - name: comparison-detail
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/comparison-detail
+          - name: next
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next
+          - name: report
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/report
+          - name: rpo-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/rpo-seconds
+          - name: rto-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/rto-seconds
+          - name: verdict
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/verdict
+      podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      securityContext:
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: tiphys-calls
+      timeout: "87600h"
+      volumes:
+        - name: tiphys-scratch
+          emptyDir: {}
   volumes:
     - name: tiphys-scratch
       emptyDir: {}
   workflowMetadata:
     annotations:
       workflows.argoproj.io/title: 'Verify a backup: {{workflow.parameters.cluster}}'
+    labels:
+      app.kubernetes.io/part-of: tiphys
+      tiphys.dev/public: "true"
+      tiphys.dev/template: verify-backup
+    labelsFrom:
+      tiphys.dev/cluster:
+        expression: 'workflow.parameters.cluster matches ''^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$'' ? workflow.parameters.cluster : '''''

@@ -16,7 +16,7 @@ from steps.clients.kube.workflows import INSTANCE_LABEL, is_over
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
 from steps.core.errors import Refused, Temporary
-from steps.drills import stop_drills
+from steps.orchestration import child_runs
 from steps.runbooks.game_day import drill_runs, history, plan, state, step
 from steps.runbooks.game_day.report import make
 from steps.runbooks.game_day.result import GameDayOptions
@@ -31,7 +31,7 @@ Object = dict[str, Any]
 def running_game_day(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("TIPHYS_ARTIFACT_FOLDER", raising=False)
     monkeypatch.setattr(step, "PAUSE_SECONDS", 0.05)
-    monkeypatch.setattr(stop_drills, "PAUSE_SECONDS", 0.05)
+    monkeypatch.setattr(drill_runs, "PAUSE_SECONDS", 0.05)
     for item in kube.all("workflows"):
         with suppress(NotFound):  # The workflow may already have been deleted along with its owner.
             kube.delete("workflows", item["metadata"]["name"])
@@ -62,14 +62,14 @@ class Argo(threading.Thread):
 
     def run(self) -> None:
         while not self.over.wait(0.05):
-            live = [item for item in stop_drills.drill_workflows(self.kube, "gd") if not is_over(item)]
+            live = [item for item in drill_runs.drill_workflows(self.kube, "gd") if not is_over(item)]
             self.together = max(self.together, len(live))
             for item in live:
                 name = item["metadata"]["name"]
                 if name not in self.seen:
                     self.seen.append(name)
                     self.kube.patch("workflows", name, {"status": {"phase": "Running", "nodes": self.nodes(name)}})
-                elif stop_drills.stopping(item):
+                elif child_runs.stopping(item):
                     self.end(item, "ABORTED")
                 elif name not in self.hold and not waits(item):
                     self.end(item, self.verdicts.get(name, "PASS"))
@@ -138,7 +138,7 @@ def test_drills_run_in_sequence_and_results_are_stored(
     controller = argo(gd_02_crash="FAIL")
     game_day(kube, own_moto_bucket, "switchover, crash:writers=8, drain-node:switchover-first=true").run()
     assert controller.seen == ["gd-01-switchover", "gd-02-crash", "gd-03-drain-node"] and controller.together == 1
-    created = {item["metadata"]["name"]: item for item in stop_drills.drill_workflows(kube, "gd")}
+    created = {item["metadata"]["name"]: item for item in drill_runs.drill_workflows(kube, "gd")}
     given = {p["name"]: p["value"] for p in created["gd-02-crash"]["spec"]["arguments"]["parameters"]}
     assert given == {"cluster": "demo", "fault": "crash", "writers": "8"}
     drain = created["gd-03-drain-node"]["spec"]
@@ -213,7 +213,7 @@ def test_evicted_step_resumes_without_starting_a_drill_twice(
     first = game_day(kube, own_moto_bucket, "switchover, crash", lambda: "SIGTERM" if controller.seen else "")
     with pytest.raises(Temporary, match="resumes when this step is restarted"):
         first.run()
-    assert not stop_drills.stopping(kube.get("workflows", "gd-01-switchover")), (
+    assert not child_runs.stopping(kube.get("workflows", "gd-01-switchover")), (
         "evicting the step must not stop the drill"
     )
     uid = kube.get("workflows", "gd-01-switchover")["metadata"]["uid"]
@@ -255,7 +255,7 @@ def test_stopping_the_game_day_stops_its_drill(
     day = game_day(kube, own_moto_bucket, "switchover, crash", stop_reason)
     day.run()
     assert controller.seen == ["gd-01-switchover"] and day.state.stopped == "the game day was stopped"
-    assert stop_drills.stopping(kube.get("workflows", "gd-01-switchover"))
+    assert child_runs.stopping(kube.get("workflows", "gd-01-switchover"))
     assert day.state.children[1].phase == "Failed" and day.state.children[1].report
     reported, _ = make(own_moto_bucket, day.state, GameDayOptions(), tmp_path)
     assert reported.verdict == "ABORTED"
@@ -329,7 +329,7 @@ def test_no_drill_starts_after_the_game_day_has_ended(
     assert (
         day.state.stopped == f"the game day was {how}"
         and not day.state.children
-        and not stop_drills.drill_workflows(kube, "gd")
+        and not drill_runs.drill_workflows(kube, "gd")
     )
 
 
@@ -346,7 +346,7 @@ def test_pending_drill_is_terminated_and_running_drill_is_stopped(kube: Kube) ->
     kube.patch("workflows", names[1], {"status": {"phase": "Running"}})
     kube.patch("workflows", names[2], {"status": {"phase": "Pending", "message": "Waiting for the lock"}})
     for name in names:
-        stop_drills.stop(kube, name)
+        child_runs.stop(kube, name)
     found = [kube.get("workflows", name)["spec"]["shutdown"] for name in names]
     assert found == ["Terminate", "Stop", "Terminate"]
 
@@ -369,7 +369,7 @@ def test_drill_is_not_approved_without_game_day_approval(
     day = game_day(kube, own_moto_bucket, "switchover", drill_limit_seconds=0.5)
     day.run()
     found = kube.get("workflows", "gd-01-switchover")
-    assert stop_drills.stopping(found) and found["status"]["nodes"]["ask"]["phase"] == "Running"
+    assert child_runs.stopping(found) and found["status"]["nodes"]["ask"]["phase"] == "Running"
 
 
 def test_exit_handler_stops_and_reports_a_killed_game_day(
@@ -381,7 +381,7 @@ def test_exit_handler_stops_and_reports_a_killed_game_day(
     created = drill_runs.start(kube, drill_runs.manifest(day_state, "uid", 1, day_state.entries[0]))
     day_state.children[1] = state.DrillRun(created["metadata"]["name"], created["metadata"]["uid"])
     argo(hold={"gd-01-switchover"})
-    assert stop_drills.stop_all(kube, "gd", 120.0) == []
+    assert drill_runs.stop_all(kube, "gd", 120.0) == []
     finalize(kube, day_state)
     assert day_state.stopped and day_state.children[1].report
     reported, result = make(own_moto_bucket, day_state, GameDayOptions(), tmp_path)
@@ -396,7 +396,7 @@ def test_reap_stops_only_the_drills_of_ended_game_days(kube: Kube) -> None:
     for name, uid in uids.items():
         day_state = state.State(name, "tiphys", "demo", state.now(), plan.read("switchover"))
         drill_runs.start(kube, drill_runs.manifest(day_state, uid, 1, day_state.entries[0]))
-    assert stop_drills.orphans(kube.all("workflows")) == ["gone-01-switchover", "over-01-switchover"]
-    stop_drills.stop(kube, "gone-01-switchover")
+    assert child_runs.orphans(kube.all("workflows")) == ["gone-01-switchover", "over-01-switchover"]
+    child_runs.stop(kube, "gone-01-switchover")
     kube.patch("workflows", "over-01-switchover", {"status": {"phase": "Succeeded"}})
-    assert stop_drills.orphans(kube.all("workflows")) == []
+    assert child_runs.orphans(kube.all("workflows")) == []

@@ -228,8 +228,11 @@ def test_common_labels_and_tolerations_reach_every_pod(custom: Objects) -> None:
         spec = item["spec"]
         pod = spec.get("template") or spec.get("jetstream") or spec
         assert labels <= pod["podMetadata" if pod is spec else "metadata"]["labels"].items()
-        # Tolerations must be set in only one place, because a step's tolerations would replace the workflow's.
-        assert values_at(spec, "tolerations") == [pod["tolerations"]] == [[TOLERATION]]
+        # A step's tolerations replace the workflow's, so only `call` has its own. It runs in other workflows.
+        calls = [each for each in spec.get("templates", []) if each["name"] == "call"]
+        assert all(labels <= each["metadata"]["labels"].items() for each in calls)
+        assert pod["tolerations"] == [TOLERATION]
+        assert values_at(spec, "tolerations") == [[TOLERATION]] * (1 + len(calls))
 
 
 def test_accounts_get_pull_secrets_and_those_of_steps_get_annotations(custom: Objects) -> None:

@@ -118,7 +118,7 @@ def template(**fields: object) -> dict[str, object]:
         ({"script": {}}, "spec.templates[0].script: not supported"),
         ({"container": {"image": "i", "stdin": True}}, "spec.templates[0].container.stdin: not supported"),
         ({"container": {}, "memoize": {}}, "spec.templates[0].memoize: not supported"),
-        ({"container": {}, "podSpecPatch": "x"}, "spec.templates[0].podSpecPatch: not supported"),
+        ({"container": {}, "podSpecPatch": '{"hostPID": true}'}, "spec.templates[0].podSpecPatch: cannot patch"),
         ({"steps": [[{"name": "s", "template": "a", "withItems": [1]}]]}, "spec.templates[0].steps[0][0].withItems: "),
         ({"steps": [[{"name": "s", "template": "a", "hooks": {}}]]}, "spec.templates[0].steps[0][0].hooks: "),
         ({"container": {}, "suspend": {}}, "exactly one of"),
