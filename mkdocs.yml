@@ -119,6 +119,8 @@ nav:
       - join-guard.md
       - notifications.md
   - Automate:
+      - pipelines.md
+      - argo-ui.md
       - webhook.md
       - alerts.md
   - Drill:

@@ -3,7 +3,6 @@
 import json
 import os
 import secrets
-import subprocess
 import tempfile
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -14,7 +13,6 @@ from steps.clients.kube.workflows import is_over
 from tests.help.cluster.profiles import set_profiles
 from tests.help.e2e.prerequisites import NAMESPACE_PREFIX, connect, find_storage_class
 from tests.help.e2e.tunnel import Routes, tunnelling
-from tests.help.programs.needed_programs import require
 from tests.help.scenarios.platform_run import TIPHYS, Platform, wait_for
 from tiphys.clients.port_forward import LOOPBACK, forward
 from tiphys.clients.s3 import bucket_of
@@ -43,15 +41,6 @@ class KubernetesPlatform(Platform):
     @property
     def environment(self):
         return {**os.environ, "KUBECONFIG": str(self.home / "kubeconfig")}
-
-    def call(self, *command, stdin=None):
-        """Run a program that must succeed, and return its output."""
-        done = subprocess.run(command, input=stdin, capture_output=True, text=True, env=self.environment)
-        assert done.returncode == 0, f"{' '.join(command)}:\n{done.stdout[-2000:]}\n{done.stderr[-4000:]}"
-        return done.stdout
-
-    def kubectl(self, *arguments, stdin=None):
-        return self.call(require("kubectl"), *arguments, stdin=stdin)
 
     def apply(self, *objects):
         self.kubectl("apply", "--filename=-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))

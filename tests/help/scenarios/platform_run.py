@@ -95,6 +95,15 @@ class Platform:
         """Environment variables that select this platform."""
         return {**os.environ, "TIPHYS_HOME": str(self.home), "KUBECONFIG": str(self.home / "kubeconfig")}
 
+    def call(self, *command, stdin=None):
+        """Run a program that must succeed, and return its output."""
+        done = subprocess.run(command, input=stdin, capture_output=True, text=True, env=self.environment)
+        assert done.returncode == 0, f"{' '.join(command)}:\n{done.stdout[-2000:]}\n{done.stderr[-4000:]}"
+        return done.stdout
+
+    def kubectl(self, *arguments, stdin=None):
+        return self.call(require("kubectl"), *arguments, stdin=stdin)
+
     def submit(self, template: str, **parameters: object) -> str:
         """Submit a template and return the run's name without waiting."""
         return self._start(["submit", template], parameters)

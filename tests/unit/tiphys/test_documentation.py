@@ -210,7 +210,9 @@ def test_examples_pass_valid_parameters_to_their_runbook(page: Path) -> None:
             continue
         if (page.name, words[1]) == ("python-api.md", "freeze-schema"):
             continue  # This example runbook is defined only in python-api.md, so it has no manifest.
-        arguments = built(words[1])["spec"].get("arguments", {})
+        example = PROJECT / f"examples/pipelines/{words[1]}.yaml"
+        template = yaml.safe_load(example.read_text()) if example.exists() else built(words[1])
+        arguments = template["spec"].get("arguments", {})
         known = {parameter["name"]: parameter for parameter in arguments.get("parameters", [])}
         given = dict(words[index + 1].split("=", 1) for index, word in enumerate(words) if word == "-p")
         given |= {"cluster": words[words.index("-c") + 1]} if "-c" in words else {}

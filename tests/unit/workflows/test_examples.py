@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import runpy
 from collections.abc import Iterator
 from typing import Any
 
@@ -133,3 +134,9 @@ def test_webapp_image_has_the_package_version() -> None:
     version = IMAGE.rpartition(":")[2]
     images = {c["image"] for _, spec in pods("webapp") for c in spec["containers"]}
     assert images == {f"ghcr.io/tiphys/webapp:{version}"}
+
+
+def test_migration_is_the_same_in_hera_and_in_yaml():
+    written = runpy.run_path(str(EXAMPLES / "pipelines/safe_migration.py"))
+    assert written["template"].to_dict() == yaml.safe_load((EXAMPLES / "pipelines/safe-migration.yaml").read_text())
+    assert written["IMAGE"] == IMAGE and IMAGE in (EXAMPLES / "pipelines/backup-hook/values.yaml").read_text()

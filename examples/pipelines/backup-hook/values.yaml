@@ -1,0 +1,7 @@
+backup:
+  cluster: shop
+  image: ghcr.io/tiphys/step:0.7.0
+  keepDays: 14
+  # If the cluster is in another namespace than the release, set both.
+  namespace: ""
+  serviceAccount: tiphys-calls
