@@ -22,6 +22,8 @@ from steps.core.errors import StepError
 from tests.help.http_server import Quiet, serving
 from tests.help.local.platform import own_subnet
 from tests.help.s3.faults import ALWAYS, Fault, Proxy, Server, bucket_of
+from tests.help.s3.second_bucket import secret_values
+from tiphys.local.api.object_store import ArtifactStore
 
 PLAIN = {"S3_BUCKET": "tiphys", "AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "hidden-secret"}
 HOST = f"{own_subnet(86)}.3"
@@ -100,6 +102,8 @@ def test_server_with_a_private_certificate_needs_ca_bundle(versitygw: None, tmp_
             bucket.put("x", b"y")
             assert bucket.get("x") == b"y"
             bucket.close()
+        store = ArtifactStore.from_secret({"stringData": secret_values(server.environment(S3_CA_BUNDLE=pem.decode()))})
+        assert store.client().get_object(Bucket=store.bucket, Key="x")["Body"].read() == b"y"
         without_ca = bucket_of(server.environment())
         with pytest.raises(StepError, match="certificate.*`caBundle` in the Secret tiphys-s3") as caught:
             without_ca.get("x")

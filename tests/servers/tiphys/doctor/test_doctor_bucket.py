@@ -13,7 +13,6 @@ from steps.core.errors import StepError
 from tests.help.local.apiserver import object_of
 from tests.help.programs.needed_programs import require
 from tests.help.s3.faults import bucket_of
-from tests.help.s3.second_bucket import secret_values
 from tests.help.s3.servers import s3_service
 from tests.help.tiphys.local_install import kube as kube  # Imported as a pytest fixture.
 from tests.help.tiphys.local_install import settings as settings  # Imported as a pytest fixture.
@@ -21,7 +20,6 @@ from tiphys.doctor import check_cluster, check_images, check_s3
 from tiphys.doctor.check_bucket import exercise
 from tiphys.doctor.check_step_image import StepImage
 from tiphys.install.images import STEP
-from tiphys.local.api.object_store import ArtifactStore
 
 pytestmark = pytest.mark.variation
 
@@ -47,13 +45,6 @@ def test_bucket_that_forbids_overwriting_is_explained(tmp_path):
             bucket.put_new("backups/a", b"")
         overwriting, leftovers = exercise(Settings.read(given))
     assert "retention policy" in overwriting.text and "runs/.doctor-" in leftovers.fix[0]
-
-
-def test_local_uploader_trusts_the_same_private_ca(tmp_path):
-    with s3_service("minio", tmp_path) as service, closing(bucket_of(given := service.new_bucket())) as bucket:
-        store = ArtifactStore.from_secret({"stringData": secret_values(given)})
-        store.client().put_object(Bucket=store.bucket, Key="report", Body=b"a")
-        assert store.endpoint.startswith("https:") and bucket.get("report") == b"a"
 
 
 def test_without_keys_the_requests_are_said_to_be_untested():
