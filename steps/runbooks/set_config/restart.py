@@ -11,7 +11,7 @@ from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks.hold import expiry_time
 from steps.cluster.model.client import Kube
-from steps.cluster.model.operator.server_container import SERVER_CONTAINER, crash_count
+from steps.cluster.model.operator.server_container import INIT_CONTAINER, SERVER_CONTAINER, crash_count
 from steps.cluster.operations.restarts.down_members import delete_broken
 from steps.cluster.operations.restarts.restart import MemberNotRejoined, RestartEvent, restart
 from steps.cluster.operations.restarts.restart_plan import (
@@ -110,17 +110,22 @@ class _CrashWatcher:
         if not self.pod and now() - self._last > LOOK_SECONDS:
             self._last = now()
             for pod in self._kube.servers(self._cluster):
-                if crash_count(pod) >= ENDS and server_instance(pod).uid != self._known.get(name_of(pod)):
+                container = _crashed_container(pod, ENDS)
+                if container and server_instance(pod).uid != self._known.get(name_of(pod)):
                     self.pod = name_of(pod)
-                    self.why = f"mysqld does not start{_first_error(self._kube, self.pod)}"
+                    self.why = f"mysqld does not start{_first_error(self._kube, self.pod, container)}"
         return f"{self.pod}: {self.why}" if self.pod else ""
 
 
-def _first_error(kube: Kube, pod: str) -> str:
+def _crashed_container(pod: Object, times: int) -> str:
+    return next((name for name in (INIT_CONTAINER, SERVER_CONTAINER) if crash_count(pod, name) >= times), "")
+
+
+def _first_error(kube: Kube, pod: str, container: str = SERVER_CONTAINER) -> str:
     """Return the first error in a crashed server's log, prefixed with ": ", or an empty string if none is found."""
     for previous in (True, False):
         try:
-            match = _ERROR.search(kube.log(pod, SERVER_CONTAINER, lines=LOG_LINES, previous=previous))
+            match = _ERROR.search(kube.log(pod, container, lines=LOG_LINES, previous=previous))
         except StepError as error:
             log("log-read-failed", pod=pod, why=str(error))
             continue
@@ -171,7 +176,7 @@ def replace_crashing(kube: Kube, snapshot: ClusterSnapshot, identities: Mapping[
 
 
 def _is_crashing(pod: Object, identities: Mapping[str, str]) -> bool:
-    return crash_count(pod) > 0 and server_instance(pod).uid != identities.get(name_of(pod), "")
+    return bool(_crashed_container(pod, 1)) and server_instance(pod).uid != identities.get(name_of(pod), "")
 
 
 def lock_lifetime(restarts: int) -> int:

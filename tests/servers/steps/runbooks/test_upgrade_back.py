@@ -106,10 +106,11 @@ def test_unready_pod_of_an_online_member_is_not_deleted_with_a_failed_one(kube: 
     assert done == ["deleted pod a-1, which did not start"]
 
 
-def test_server_that_has_crashed_once_keeps_its_pod_while_the_group_needs_it(kube):
+@pytest.mark.parametrize("field, container", [("containerStatuses", "mysql"), ("initContainerStatuses", "initmysql")])
+def test_server_that_has_crashed_once_keeps_its_pod_while_the_group_needs_it(kube, field, container):
     recovered = pod(kube, "a-1", "9.7.4", ready=False)
-    crash = {"name": "mysql", "restartCount": 1, "lastState": {"terminated": {"exitCode": 1}}}
-    recovered["status"]["containerStatuses"] = [crash]
+    crash = {"name": container, "restartCount": 1, "lastState": {"terminated": {"exitCode": 1}}}
+    recovered["status"][field] = [crash]
     assert not replace_crashing(kube, snapshot([recovered], ["a-0", "a-1"]), {}, set())
     assert replace_crashing(kube, snapshot([recovered], ["a-0", "a-2"]), {}, set()) == "a-1"
 
