@@ -1,4 +1,4 @@
-"""What the guards and the faults of a drill know about a cluster and the kill switch."""
+"""The facts that a drill needs about a cluster and the kill switch."""
 
 from __future__ import annotations
 

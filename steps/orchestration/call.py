@@ -67,7 +67,7 @@ class _Caller:
         return bool(started > child["metadata"]["creationTimestamp"])
 
     def is_stopped(self, kube: Kube) -> bool:
-        """A Job cannot tell a stop from an eviction, and an exit handler is meant to run after a stop."""
+        """A Job cannot distinguish a stop from an eviction, and an exit handler is meant to run after a stop."""
         if self.workflow is None or self.key.startswith(f"{name_of(self.workflow)}.onExit"):
             return False
         return child_runs.is_abandoned(kube.find("workflows", name_of(self.workflow)))

@@ -102,7 +102,7 @@ class _NotifyingTemplate(IndependentTemplate):
         return {} if INTERNAL_LABEL in (self.labels or {}) else {PUBLIC_LABEL: "true"}
 
     def _label_runs(self, spec: WorkflowSpec) -> None:
-        """Argo's controller sets these labels, so a run has them whoever has submitted it."""
+        """Argo's controller sets these labels, so runs from every source have them."""
         metadata = spec.workflow_metadata = spec.workflow_metadata or WorkflowMetadata()
         metadata.labels = {**PART_OF, TEMPLATE_LABEL: str(self.name), **self._visibility, **(metadata.labels or {})}
         if _has_cluster(spec):

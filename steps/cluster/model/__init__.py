@@ -1,1 +1,1 @@
-"""What a cluster is: its Kubernetes objects, spec, settings, labels and annotations."""
+"""The model of a cluster: its Kubernetes objects, spec, settings, labels and annotations."""

@@ -100,7 +100,7 @@ class BackblazeWithLock(Dialect):
 
 
 class AwsWithKms(Dialect):
-    """An ETag is no digest of the content: docs.aws.amazon.com/AmazonS3/latest/API/API_Object.html."""
+    """An ETag is not a digest of the content: docs.aws.amazon.com/AmazonS3/latest/API/API_Object.html."""
 
     def answer(self, request, send):
         response = send(request)

@@ -34,7 +34,7 @@ def listed(conditions):
 
 
 def server_pod(**conditions):
-    """Return a pod whose first container is a sidecar that has crashed before, with a condition that is no gate."""
+    """Return a pod whose first container is a sidecar that has crashed before, with a condition that is not a gate."""
     running = {"ready": True, "state": {"running": {"startedAt": "2026-01-01T00:00:00Z"}}}
     sidecar = {"name": "istio-proxy", "restartCount": 7, "lastState": {"terminated": {"exitCode": 1}}, **running}
     usual = {"Ready": "True", "ContainersReady": "True", GATE: "True", "DisruptionTarget": "False"}
