@@ -135,7 +135,12 @@ def _first_error(kube: Kube, pod: str, container: str = SERVER_CONTAINER) -> str
 
 
 def bring_back(
-    kube: Kube, cluster: str, credentials: Credentials, identities: Mapping[str, str], seconds: float
+    kube: Kube,
+    cluster: str,
+    credentials: Credentials,
+    identities: Mapping[str, str],
+    seconds: float,
+    stop_reason: Callable[[], str] = lambda: "",
 ) -> None:
     """Wait up to `seconds` until all members are ONLINE and ready.
 
@@ -146,10 +151,12 @@ def bring_back(
 
     Raises:
         TimedOut: The group is still degraded.
+        VerdictAborted: `stop_reason` returned a reason.
     """
     deleted: set[str] = set()
 
     def unmet(snapshot: ClusterSnapshot) -> str:
+        abort_if_stopped(stop_reason)
         if pod := replace_crashing(kube, snapshot, identities, deleted):
             return f"{pod} is being replaced"
         missing = [name_of(pod) for pod in snapshot.servers if not is_ready(pod)]
@@ -162,6 +169,12 @@ def bring_back(
 
     deadline = now() + seconds
     wait_until(kube, cluster, credentials, unmet, what=f"{cluster}: all members are ONLINE", deadline=deadline)
+
+
+def abort_if_stopped(stop_reason: Callable[[], str]) -> None:
+    """Argo starts the exit handler while a stopped step still runs, so a later write could undo the rollback."""
+    if reason := stop_reason():
+        raise VerdictAborted(f"Stopped: {reason}.")
 
 
 def replace_crashing(kube: Kube, snapshot: ClusterSnapshot, identities: Mapping[str, str], deleted: set[str]) -> str:

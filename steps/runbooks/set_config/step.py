@@ -36,7 +36,7 @@ from steps.runbooks.set_config.apply import (
     set_everywhere,
 )
 from steps.runbooks.set_config.plan import MemberSettings, Plan
-from steps.runbooks.set_config.restart import bring_back, lock_lifetime, roll
+from steps.runbooks.set_config.restart import abort_if_stopped, bring_back, lock_lifetime, roll
 from steps.runbooks.set_config.rollback import SavedConfig, undo
 from steps.runbooks.set_config.runbook import RUNBOOK
 from steps.runbooks.set_config.settings import Setting, forbidden, parse
@@ -137,11 +137,12 @@ class _SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
         assert found.saved is not None
         survey = found.survey
         if survey is None:  # The run is resumed, and a server may still be restarting.
-            bring_back(kube, cluster, credentials, found.saved.servers, START_SECONDS)
+            bring_back(kube, cluster, credentials, found.saved.servers, START_SECONDS, self.stop_reason)
             survey = self._resumed_survey = self._inspect()
         if survey.refusals:
             raise BadParameters(f"The run cannot be resumed: {'; '.join(survey.refusals)}.")
         plan = survey.plan
+        abort_if_stopped(self.stop_reason)
         cluster_config.write(kube, cluster, found.saved.wrote, [found.saved.files])
         if plan.restarts:
             # Apply dynamic settings first, so that a rejected value is detected before any restart. Persist them only

@@ -12,7 +12,8 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.operator.images import pause_updates, resume_updates, updates_paused
 from steps.cluster.state.topology import Member, Topology
 from steps.cluster.state.waiting import ClusterSnapshot
-from steps.core.errors import StepError
+from steps.core.errors import StepError, VerdictAborted
+from steps.runbooks.set_config import restart
 from steps.runbooks.set_config.restart import replace_crashing
 from steps.runbooks.upgrade_cluster import rollback
 from steps.runbooks.upgrade_cluster import step as upgrade_cluster
@@ -113,6 +114,14 @@ def test_server_that_has_crashed_once_keeps_its_pod_while_the_group_needs_it(kub
     recovered["status"][field] = [crash]
     assert not replace_crashing(kube, snapshot([recovered], ["a-0", "a-1"]), {}, set())
     assert replace_crashing(kube, snapshot([recovered], ["a-0", "a-2"]), {}, set()) == "a-1"
+
+
+def test_resumed_change_stops_although_the_rollback_has_healed_the_group(kube, monkeypatch):
+    members = ["a-0", "a-1", "a-2"]
+    healed = snapshot([pod(kube, name, "9.7.4", ready=True) for name in members], members)
+    monkeypatch.setattr(restart, "wait_until", lambda _kube, _cluster, _login, unmet, **_: unmet(healed))
+    with pytest.raises(VerdictAborted):
+        restart.bring_back(kube, "a", None, {}, 60, lambda: "SIGTERM")
 
 
 def test_member_whose_pod_is_stopping_does_not_count_as_a_vote(kube):
