@@ -90,8 +90,10 @@ class Subject:
             "the pods to be deleted",
             RUN_SECONDS,
         )
-        for claim in self.kube.all("persistentvolumeclaims", f"mysql.oracle.com/cluster={self.name}"):
+        own = f"mysql.oracle.com/cluster={self.name}"
+        for claim in self.kube.all("persistentvolumeclaims", own):
             self.kube.delete("persistentvolumeclaims", name_of(claim))
+        wait_for(lambda: not self.kube.all("persistentvolumeclaims", own), "the claims to be deleted")
 
     def wait_until_healthy(self):
         group = wait_until_healthy(self.platform, self.name, 600)
