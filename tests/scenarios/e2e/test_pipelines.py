@@ -66,10 +66,12 @@ def test_migration_reaches_production_only_if_it_works_on_the_copy(runs, platfor
     assert all(subject.everywhere(f"SHOW COLUMNS FROM {schema}.emails LIKE 'a \"b'"))
     assert {f"before {failed.name}", f"before {done.name}"} <= set(notes(subject))
 
+    copies = [f"copy-{each.workflow['metadata']['uid'][:8]}" for each in (failed, done)]
+
     def remains():
         kinds = ("innodbclusters", "pods", "persistentvolumeclaims", "secrets")
         names = [name_of(each) for kind in kinds for each in platform.kube.all(kind)]
-        return [name for name in names if name.startswith(("copy-", "datadir-copy-"))]
+        return [name for name in names if any(copy in name for copy in copies)]
 
     wait_for(lambda: not remains(), f"the removal of {remains()}", 60)
 

@@ -29,7 +29,7 @@ from steps.backups.swap.old_rows import compare_old_tables
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.inventory import server_time
-from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy import approval, approved_plan
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.restores.state import read_restores
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError
@@ -170,7 +170,7 @@ def approve(shop, preflight, monkeypatch, tmp_path):
     """A function that approves the replacement of app.orders, and returns a function that starts the recovery."""
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
     monkeypatch.setenv("TIPHYS_WORKFLOW", "run")
-    monkeypatch.setattr(step, "is_production", lambda _: True)
+    monkeypatch.setattr(approval, "is_production", lambda _: True)
     monkeypatch.setattr(step, "_record", lambda *_: die())
 
     def run(statement):
