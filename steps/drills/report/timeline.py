@@ -130,7 +130,8 @@ def timeline(
     # Skip the UNREACHABLE and expulsion events in an outage, because there is no majority to report them.
     if not target.outage:
         unreachable_at = _first_in_state(snapshots, target.server, {"UNREACHABLE"})
-        left_at = _first_in_state(snapshots, target.server, {"ABSENT", "OFFLINE", "ERROR"})
+        # A primary that restarts quickly is OFFLINE before the group has even noticed its crash.
+        left_at = _first_in_state(snapshots, target.server, {"ABSENT", "ERROR"})
     election = new_primary(target, evidence)
     elected_at = election.at if election else None
     elected_primary = election.topology.primary if election else None

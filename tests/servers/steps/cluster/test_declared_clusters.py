@@ -12,6 +12,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.policy.declared import read_declarations, with_declared
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.cluster_set import ClusterSet
+from steps.cluster.state.divergence import MemberComparison
 from steps.core.errors import FoundCritical, Refused
 from steps.drills import guards
 from steps.drills.faults.registry import get_fault
@@ -198,7 +199,7 @@ def test_drill_guards_use_the_declaration_and_fail_closed(team, forbid, monkeypa
     )
     monkeypatch.setattr(guards, "root_credentials", lambda *_: None)
     monkeypatch.setattr(guards, "read_settled_cluster", lambda *_: snapshot)
-    monkeypatch.setattr(guards, "compare_members", lambda *_: guards.MemberComparison())
+    monkeypatch.setattr(guards, "compare_members", lambda *_: MemberComparison())
     facts, _ = guards.read_facts(team, "db", "drill")
     assert facts.production and guards.refusals(facts, get_fault("crash")) == []
     resource["metadata"]["labels"] = {"tiphys.dev/drills": "allowed"}
