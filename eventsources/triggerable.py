@@ -17,11 +17,9 @@ from hera.workflows import WorkflowTemplate
 
 import workflows
 from steps.cli import template_options
+from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.core.parameters import Parameter, Text
 from steps.core.runbook import declarations
-
-INTERNAL_LABEL = "tiphys.dev/internal"
-"""Label (value "true") on WorkflowTemplates that external callers may not start."""
 
 TARGETS = ("cluster", "namespace", "backup")
 """Parameters that an event must always set, even if the template has a default for them."""

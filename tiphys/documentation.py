@@ -9,7 +9,8 @@ from typing import Any
 import click
 import yaml
 
-from eventsources.triggerable import INTERNAL_LABEL, NARROWED, TARGETS, withheld
+from eventsources.triggerable import NARROWED, TARGETS, withheld
+from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.core.log import events
 from steps.core.outputs import INTERNAL_PREFIX
 from steps.core.runbook import PREFLIGHT, Declaration, declarations

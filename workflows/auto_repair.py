@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
+from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.runbooks.auto_repair.step import auto_repair
 from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
@@ -23,6 +24,6 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([auto_repair]),
     ) as template:
-        template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
+        template.labels = {**(template.labels or {}), INTERNAL_LABEL: "true"}
         container(auto_repair, timeout="2h", size=READING, s3=True, s3_needed=False)
     return template

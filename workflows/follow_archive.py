@@ -2,6 +2,7 @@
 
 from hera.workflows import WorkflowTemplate
 
+from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.runbooks.follow_archive.step import follow_archive
 from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
@@ -21,6 +22,6 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([follow_archive]),
     ) as template:
-        template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
+        template.labels = {**(template.labels or {}), INTERNAL_LABEL: "true"}
         container(follow_archive, s3=True, backup_key=True, size=MOVING, evictable=True)
     return template

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
+from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.runbooks.guard_joins.step import guard_joins
 from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
@@ -22,6 +23,6 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([guard_joins]),
     ) as template:
-        template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
+        template.labels = {**(template.labels or {}), INTERNAL_LABEL: "true"}
         container(guard_joins, evictable=True)
     return template

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from steps.core.errors import Refused
+from steps.core.errors import Refused, VerdictAborted
 
 
 def stop_on_sigterm() -> Callable[[], str]:
@@ -40,6 +40,15 @@ def skip_collection_at_exit() -> None:
     closed explicitly.
     """
     atexit.register(gc.freeze)
+
+
+def abort_if_stopped(stop_reason: Callable[[], str]) -> None:
+    """Raise VerdictAborted if the step has been asked to stop.
+
+    Argo starts the exit handler while a stopped step still runs, so a later change could undo the rollback.
+    """
+    if reason := stop_reason():
+        raise VerdictAborted(f"Stopped: {reason}.")
 
 
 def refuse_if_stopped(stop_reason: Callable[[], str]) -> None:

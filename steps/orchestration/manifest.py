@@ -11,7 +11,6 @@ from steps.core.parameters import spelling
 TRIGGER_LABEL, CLUSTER_LABEL, TEMPLATE_LABEL = "tiphys.dev/trigger", "tiphys.dev/cluster", "tiphys.dev/template"
 PUBLIC_LABEL = "tiphys.dev/public"
 """Label of the runbooks that people start, and of their runs."""
-INTERNAL_LABEL = "tiphys.dev/internal"
 TTL = {"secondsAfterSuccess": 7 * 86400, "secondsAfterFailure": 30 * 86400}
 """How long a finished run is retained."""
 

@@ -18,13 +18,13 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.bodies import decode_secret, parse_status, without_empty
 from steps.clients.kube.connection import READ_SECONDS, Connection, NoAnswer, read_body
 from steps.cluster.model.client import RESOURCES
+from steps.cluster.model.labels import INTERNAL_LABEL
 from tiphys.errors import Busy, Conflict, Forbidden, NotFound, ToolError, Unreachable
 from tiphys.local.process.settings import NAMESPACE, Settings
 from tiphys.suggest import nearest
 
 ARGO = "/apis/argoproj.io/v1alpha1"
 MYSQL = "/apis/mysql.oracle.com/v2"
-INTERNAL_LABEL = "tiphys.dev/internal"
 FROM_ENVIRONMENT = "it is set by $KUBECONFIG; run `unset KUBECONFIG` to use the local platform"
 
 

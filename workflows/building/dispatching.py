@@ -5,6 +5,7 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 from hera.workflows.models import TTLStrategy
 
+from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.core.declare import StepCommand
 from steps.core.runbook import declarations
 from workflows.building.containers import container
@@ -25,7 +26,7 @@ def dispatcher(command: StepCommand, *, title: str, summary: str, mutex: str | N
         limited=False,
         service_account="tiphys-alerts",
     ) as template:
-        template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
+        template.labels = {**(template.labels or {}), INTERNAL_LABEL: "true"}
         template.ttl_strategy = TTLStrategy(seconds_after_success=3600, seconds_after_failure=7 * 86400)
         container(command, timeout="5m", size=READING)
     return template

@@ -18,12 +18,13 @@ from hera.workflows.models import Parameter as ParameterModel
 from hera.workflows.models import WorkflowTemplate as WorkflowTemplateModel
 
 from steps.clients.kube.failures import NOTIFY
+from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.core import advice, template_version
 from steps.core.declare import ON_STANDBY, RUNBOOK, StepCommand
 from steps.core.outputs import OUTPUTS
 from steps.core.parameters import Parameter as StepParameter
 from steps.core.runbook import Declaration, Lock, declarations
-from steps.orchestration.manifest import CLUSTER_LABEL, INTERNAL_LABEL, PUBLIC_LABEL, TEMPLATE_LABEL
+from steps.orchestration.manifest import CLUSTER_LABEL, PUBLIC_LABEL, TEMPLATE_LABEL
 from workflows.building import metrics
 from workflows.building.calls import add_call
 from workflows.building.containers import PART_OF, add_variables, has_target

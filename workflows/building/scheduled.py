@@ -11,6 +11,7 @@ from typing import Any
 from hera.workflows import CronWorkflow, Parameter, WorkflowTemplate
 from hera.workflows.models import WorkflowTemplateRef
 
+from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.core.declare import StepCommand
 from steps.core.runbook import Declaration
 from steps.runbooks.start_for_clusters.step import start_for_clusters
@@ -37,7 +38,7 @@ def schedule_template(
         limited=False,
         service_account=service_account,
     )
-    template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
+    template.labels = {**(template.labels or {}), INTERNAL_LABEL: "true"}
     template.metrics = metrics.of_schedule(name) or None
     return template
 

@@ -214,9 +214,8 @@ def _decide(ordered: Sequence[Candidate], rules: RetentionRules, now: datetime) 
             decisions.append(_keep(candidate.name, *kept[candidate.name]))
     decisions = _with_bases(ordered, decisions)
     with_spare = _with_bases(ordered, _with_spare(ordered, decisions))
-    return _with_requested(
-        ordered, with_spare if _fits_limits(ordered, decisions, with_spare, rules, now) else decisions
-    )
+    by_rules = with_spare if _fits_limits(ordered, decisions, with_spare, rules, now) else decisions
+    return _with_requested(ordered, by_rules)
 
 
 def _with_requested(ordered: Sequence[Candidate], by_rules: Sequence[Decision]) -> list[Decision]:

@@ -19,3 +19,6 @@ CREATED_BY_ANNOTATION = "tiphys.dev/created-by"
 
 If deploy-cluster runs later in the same workflow, it treats the existing cluster as new.
 """
+
+INTERNAL_LABEL = "tiphys.dev/internal"
+"""Label that hides a template from users and from external callers."""

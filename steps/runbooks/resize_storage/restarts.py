@@ -19,8 +19,9 @@ from steps.cluster.operations.restarts.restart_plan import SPARED, START_SECONDS
 from steps.cluster.state.login import find_login
 from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
-from steps.core.errors import StepError, VerdictAborted
+from steps.core.errors import StepError
 from steps.core.log import log
+from steps.core.termination import abort_if_stopped
 from steps.runbooks.resize_storage.stateful_set import is_outdated
 
 DOWN, ONLINE = "down", "online"
@@ -107,8 +108,7 @@ class Restarts:
         credentials = find_login(self.kube, self.kube.cluster(self.cluster)).credentials
 
         def restart_crashed(snapshot: ClusterSnapshot) -> None:
-            if reason := self.stop_reason():
-                raise VerdictAborted(f"Stopped: {reason}.")
+            abort_if_stopped(self.stop_reason)
             stateful_set = self.kube.get("statefulsets", self.cluster)
             for pod in filter(has_crashed, snapshot.servers):
                 if not (is_terminating(pod) or self.is_replacement(pod) or is_outdated(pod, stateful_set)):

@@ -25,6 +25,7 @@ from steps.cluster.state.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import StepError, VerdictAborted
 from steps.core.log import log
 from steps.core.polling import now
+from steps.core.termination import abort_if_stopped
 from steps.runbooks.set_config.apply import SettingRejected
 
 ENDS = 2
@@ -169,12 +170,6 @@ def bring_back(
 
     deadline = now() + seconds
     wait_until(kube, cluster, credentials, unmet, what=f"{cluster}: all members are ONLINE", deadline=deadline)
-
-
-def abort_if_stopped(stop_reason: Callable[[], str]) -> None:
-    """Argo starts the exit handler while a stopped step still runs, so a later write could undo the rollback."""
-    if reason := stop_reason():
-        raise VerdictAborted(f"Stopped: {reason}.")
 
 
 def replace_crashing(kube: Kube, snapshot: ClusterSnapshot, identities: Mapping[str, str], deleted: set[str]) -> str:

@@ -26,6 +26,7 @@ from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
+from steps.core.termination import abort_if_stopped
 from steps.core.text import DRY_RUN, counted, wrapped
 from steps.orchestration.frame import change as frame
 from steps.runbooks.set_config.apply import (
@@ -36,7 +37,7 @@ from steps.runbooks.set_config.apply import (
     set_everywhere,
 )
 from steps.runbooks.set_config.plan import MemberSettings, Plan
-from steps.runbooks.set_config.restart import abort_if_stopped, bring_back, lock_lifetime, roll
+from steps.runbooks.set_config.restart import bring_back, lock_lifetime, roll
 from steps.runbooks.set_config.rollback import SavedConfig, undo
 from steps.runbooks.set_config.runbook import RUNBOOK
 from steps.runbooks.set_config.settings import Setting, forbidden, parse

@@ -26,8 +26,9 @@ from steps.cluster.operations.restarts.restart_plan import START_SECONDS, Restar
 from steps.cluster.operations.restarts.revisions import outdated_identities, outdated_pods, update_revision
 from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from steps.core.documents import lookup
-from steps.core.errors import StepError, VerdictAborted
+from steps.core.errors import StepError
 from steps.core.log import log
+from steps.core.termination import abort_if_stopped
 from steps.runbooks.set_resources.buffer_pool import Pool, config_with_pool, resize_members
 from steps.runbooks.set_resources.plan import Change
 from steps.runbooks.set_resources.rescue import of_other_version, starved_pods
@@ -147,8 +148,7 @@ class Rollout:
         return self.stop_reason()
 
     def _check(self) -> None:
-        if reason := self._check_pods():
-            raise VerdictAborted(f"Stopped: {reason}.")
+        abort_if_stopped(self._check_pods)
 
     def verify(self) -> None:
         """Re-enable rolling updates if all members are ONLINE and have the new values. Otherwise raise StepError."""

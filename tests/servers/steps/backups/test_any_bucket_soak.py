@@ -1,7 +1,5 @@
 """Backs up, archives, mirrors, prunes and recovers on each S3 server and dialect, while a client writes."""
 
-import threading
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 
 import pytest
@@ -18,6 +16,7 @@ from tests.help.backups.binlogs import Archived, plain_session, sql
 from tests.help.backups.bucket_copy import plan_restore
 from tests.help.backups.recovery import empty
 from tests.help.mysql.group import ROOT, as_new
+from tests.help.mysql.moving_shop import repeating
 from tests.help.s3.dialects import WORKING
 from tests.help.s3.faults import bucket_of
 from tests.help.s3.second_bucket import bucket_secret, secret_values
@@ -31,19 +30,9 @@ CHECKSUM = "CHECKSUM TABLE app.ledger"
 
 @contextmanager
 def writing(source):
-    def write():
-        with plain_session(source.primary) as connection:
-            while not ended.wait(0.02):
-                query(connection, "INSERT INTO app.ledger (note) VALUES (RANDOM_BYTES(200))")
-
-    ended = threading.Event()
-    with ThreadPoolExecutor(1) as pool:
-        running = pool.submit(write)
-        try:
-            yield
-        finally:
-            ended.set()
-        running.result()
+    insert = "INSERT INTO app.ledger (note) VALUES (RANDOM_BYTES(200))"
+    with plain_session(source.primary) as connection, repeating(lambda: query(connection, insert), 0.02):
+        yield
 
 
 def wait_for_pieces(source):

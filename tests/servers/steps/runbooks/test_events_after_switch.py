@@ -101,6 +101,7 @@ def test_restarted_primary_does_not_count_as_running_its_events(kube):
     assert list(map(str, read_group_events(topology, ROOT).running)) == ["s.tické"]
     outside_group = replace(topology.views["demo-0"], members=(), writable=False)
     restarted = majority_topology("demo", 3, {**topology.views, "demo-0": outside_group}, {})
+    assert restarted.primary is None
     with pytest.raises(Temporary, match="currently has no primary"):
         read_group_events(restarted, ROOT)
 
