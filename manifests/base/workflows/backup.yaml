@@ -40,7 +40,7 @@ spec:
           - physical
         value: tiphys
       - name: server
-        description: 'Server to read from: a pod name, primary or secondary. The default is the secondary with the least lag, or the primary if there is no secondary.'
+        description: 'Server to read from: a pod name, primary or secondary. The default is the secondary with the least lag, or the primary if no secondary can be backed up.'
         value: ''
       - name: rate-limit
         description: Maximum read rate in MB of row data per second, across all connections. Use 0 for no limit.

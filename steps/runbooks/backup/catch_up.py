@@ -14,8 +14,10 @@ from steps.backups.dumping.snapshot import ServerBusy
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import ANSWER_SECONDS, executed
+from steps.cluster.state.activity.model import Owner
 from steps.cluster.state.activity.read import read_member
 from steps.cluster.state.topology import Member, Topology
+from steps.core.advice import check_cluster, offer
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.polling import poll_with_backoff
@@ -41,6 +43,7 @@ class CatchUp:
         self._credentials = credentials
         self._causes: dict[str, str] = {}
         self._blocked: set[str] = set()
+        self._applying_ddl: set[str] = set()
         # Read the clock first, so that the GTID set has everything up to that time.
         self._started = datetime.now(UTC).replace(microsecond=0)
         self._committed = self._executed(self._primary)
@@ -62,6 +65,19 @@ class CatchUp:
         if missing.get(best):
             self._record_cause(best)
         return best
+
+    def or_primary(self, member: Member, *, physical: bool) -> Member:
+        """Return the result of `wait_for_one`, or the primary if the member's applier would make the backup fail."""
+        if member.pod in self._applying_ddl:
+            obstacle = "is still applying DDL"
+        elif physical and self._has_queued_commits(member):
+            obstacle = "cannot be cloned while transactions wait to commit"
+        else:
+            return member
+        reason = f"The backup reads the primary, because no secondary has caught up and {member.pod} {obstacle}."
+        log("warning-given", message=reason)
+        offer(check_cluster(self._topology.cluster, f"{reason} {self._causes.pop(member.pod)}"))
+        return self._primary
 
     def wait_for_all(self, members: Sequence[Member]) -> None:
         for _, missing in self._watch(members):
@@ -107,14 +123,17 @@ class CatchUp:
         They are already prepared, so a clone would wait five minutes for them and then fail
         (`Clone_Snapshot::wait_for_binlog_prepared_trx` in InnoDB).
         """
+        if self._has_queued_commits(member):
+            raise StepError(
+                f"No backup was taken, because MySQL cannot clone {member.pod} while transactions wait to commit. "
+                f"{self._causes[member.pod]} Try again when it has caught up, or set server=primary."
+            )
+
+    def _has_queued_commits(self, member: Member) -> bool:
         if member.pod not in self._blocked:
-            return
+            return False
         with session(member.address, SERVER_PORT, self._credentials, what=member.pod) as connection:
-            if query(connection, _QUEUED_COMMITS):
-                raise StepError(
-                    f"No backup was taken, because MySQL cannot clone {member.pod} while transactions wait to commit. "
-                    f"{self._causes[member.pod]} Try again when it has caught up, or set server=primary."
-                )
+            return bool(query(connection, _QUEUED_COMMITS))
 
     def _watch(self, members: Sequence[Member]) -> Iterator[tuple[float, dict[Member, int]]]:
         """Yield the elapsed time and the number of transactions that each reachable member lacks."""
@@ -138,6 +157,8 @@ class CatchUp:
 
     def _record_cause(self, member: Member) -> None:
         activity = read_member(member, self._credentials)
+        if any(each.runs_ddl and each.owner is Owner.REPLICATION for each in activity.sessions.values()):
+            self._applying_ddl.add(member.pod)
         if activity.error:
             cause = f"The sessions of {member.pod} could not be read: {activity.error.rstrip('.')}."
         elif blockers := [str(each) for each in activity.applier_blockers]:

@@ -114,7 +114,7 @@ class BackupOptions(TargetOptions):
         type=OBJECT_NAME,
         default=None,
         help="Server to read from: a pod name, primary or secondary. The default is the secondary with the "
-        "least lag, or the primary if there is no secondary.",
+        "least lag, or the primary if no secondary can be backed up.",
     )
     rate_limit: float = option_field(
         type=click.FloatRange(min=0),
@@ -426,7 +426,8 @@ def _wait_for_source(job: BackupJob, catch_up: CatchUp, queues: dict[str, int], 
     if job.server in ("", "secondary"):
         allowed += [member for member in secondaries if member is not first]
     # Any member other than that of the base would need a new base.
-    return catch_up.wait_for_one(allowed, insist=first.id == base_server)
+    best = catch_up.wait_for_one(allowed, insist=first.id == base_server)
+    return best if job.server else catch_up.or_primary(best, physical=job.physical)
 
 
 def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:

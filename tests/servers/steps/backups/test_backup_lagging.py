@@ -39,13 +39,14 @@ def now():
 
 @pytest.fixture(scope="module")
 def clone_plugin(group):
-    def on_secondaries(statement):
+    def on_all(statement):
+        sql(group[0], statement)
         for server in group[1:]:
             sql(server, "SET GLOBAL super_read_only = OFF", statement, "SET GLOBAL super_read_only = ON")
 
-    on_secondaries("INSTALL PLUGIN clone SONAME 'mysql_clone.so'")
+    on_all("INSTALL PLUGIN clone SONAME 'mysql_clone.so'")
     yield
-    on_secondaries("UNINSTALL PLUGIN clone")
+    on_all("UNINSTALL PLUGIN clone")
 
 
 @pytest.fixture
@@ -124,6 +125,32 @@ def test_blocked_ddl_fails_a_dump_with_advice_that_works(job, block):
     with pytest.raises(ServerBusy, match=f"session {holder.connection_id}.*server=primary"):
         back_up(replace(job, server="member-1", lock_timeout=1))
     assert not back_up(replace(job, server="primary"))[0].behind
+
+
+@METHODS
+@pytest.mark.variation
+def test_default_backup_takes_the_primary_if_no_secondary_can_be_read(group, job, block, monkeypatch, physical):
+    sql(group[0], "CREATE TABLE shop.orders LIKE shop.t")
+    holders = block(1, 2) if physical else block(1, 2, change="ALTER TABLE shop.t ADD n INT")
+    sql(group[0], *["INSERT INTO shop.orders VALUES ()"] * 20)
+    offered = []
+    monkeypatch.setattr(catch_up, "offer", offered.append)
+    job = replace(job, physical=physical, lock_timeout=1)
+    with pytest.raises(StepError, match="set server=primary"):
+        back_up(replace(job, server="secondary"))
+    manifest, _ = back_up(job)
+    assert (manifest.pod, manifest.behind) == ("member-0", "")
+    assert GtidSet.parse(manifest.gtid_executed) == GtidSet.parse(gtids(group[0]))
+    [advice] = offered
+    assert "reads the primary" in advice.reason
+    assert any(f"session {holder.connection_id} " in advice.reason for holder in holders)
+
+
+@pytest.mark.variation
+def test_default_backup_stays_on_a_secondary_that_only_lags(job, block):
+    block(1, 2)
+    manifest, _ = back_up(job)
+    assert manifest.pod != "member-0" and manifest.behind
 
 
 @pytest.mark.variation
