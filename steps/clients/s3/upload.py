@@ -7,9 +7,11 @@ import hashlib
 import io
 from collections import deque
 from collections.abc import Callable, Mapping
+from contextlib import nullcontext
 from typing import Any, Protocol
 
 from steps.clients.s3.retry import translate_errors, with_retries
+from steps.clients.s3.signing import known_sha256
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 
@@ -147,7 +149,8 @@ class Upload:
         if check:
             check()
         if not self._id:
-            self.bucket.put(self.key, content)
+            with known_sha256(content, self.sha256):
+                self.bucket.put(self.key, content)
             return
         if content:
             self._send(content)
@@ -235,7 +238,9 @@ class Upload:
             check_crc32(self.key, checksum, response)
             return str(response["ETag"])
 
-        etag = with_retries(f"write part {number} of {self.key}", bucket, attempt)
+        # At the first part, the digest of the object so far is that of the part.
+        with known_sha256(content, self.sha256) if number == 1 else nullcontext():
+            etag = with_retries(f"write part {number} of {self.key}", bucket, attempt)
         self._parts.append({"ETag": etag, "PartNumber": number, **checksum})
 
     def _abort_others(self) -> None:
@@ -270,6 +275,10 @@ class Upload:
 
 class RequestBody(io.BytesIO):
     """A request body that is read in large blocks, so that the timeout applies per block instead of per request."""
+
+    def __init__(self, initial_bytes: bytes = b"") -> None:
+        super().__init__(initial_bytes)
+        self.content = initial_bytes
 
     def read(self, size: int | None = -1, /) -> bytes:
         return super().read(size if size is None or size < 0 else max(size, SEND_BYTES))

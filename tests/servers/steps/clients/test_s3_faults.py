@@ -19,6 +19,7 @@ from steps.clients.s3 import retry
 from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.retry import translate_errors
+from steps.clients.s3.signing import known_sha256
 from steps.clients.s3.upload import SEND_BYTES, check_crc32
 from steps.core.errors import StepError, Temporary
 from tests.help import PROJECT
@@ -383,3 +384,11 @@ def test_documented_policy_is_sufficient_and_minimal(
     finally:
         direct.client.delete_bucket_policy(Bucket="tiphys")
         bucket.close()
+
+
+def test_server_checks_the_known_digest_and_other_content_is_hashed(direct: Bucket) -> None:
+    with known_sha256(CONTENT, hashlib.sha256(b"other").hexdigest()):
+        with pytest.raises(StepError, match="XAmzContentSHA256Mismatch"):
+            direct.put("x", CONTENT)
+        direct.put("y", b"small")
+    assert direct.keys("") == {"y": 5}
