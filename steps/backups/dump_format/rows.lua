@@ -16,6 +16,7 @@ typedef struct {
   double rows;
   uint8_t text[1024];
 } tiphys_rows;
+size_t strcspn(const void *text, const char *stops);
 ]]
 -- Parser states: header of a row's first packet, first payload byte, field length, field data, trailing empty packet,
 -- EOF or error packet, finished.
@@ -23,31 +24,44 @@ local HEADER, BEGIN, LENGTH, DATA, EMPTY, LAST, OVER = 0, 1, 2, 3, 4, 5, 6
 local FULL = 16777215
 local ESCAPED, PLAIN, BASE64 = 0, 1, 2
 local TAB, NEWLINE, BACKSLASH = 9, 10, 92
+local LINE_BYTES, LINE_DIGITS = 57, 76
+local SPECIAL = "\t\n\\"
 
-local digits = ffi.new("uint8_t[64]")
-ffi.copy(digits, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/", 64)
-local band, lshift, rshift, bor = bit.band, bit.lshift, bit.rshift, bit.bor
-local copy, cast = ffi.copy, ffi.cast
-local words = ffi.typeof("uint64_t *")
+local band, lshift, rshift, bor, bswap = bit.band, bit.lshift, bit.rshift, bit.bor, bit.bswap
+local copy, cast, C = ffi.copy, ffi.cast, ffi.C
+local words, quads = ffi.typeof("uint64_t *"), ffi.typeof("int32_t *")
+assert(ffi.abi("le"), "the parser needs a little-endian processor")
+
+local letters = ffi.new("uint8_t[256]")
+letters[TAB], letters[NEWLINE], letters[BACKSLASH] = 116, 110, BACKSLASH
+
+-- The two Base64 digits for each value of 12 bits.
+local digit_pairs = ffi.new("uint16_t[4096]")
+local DIGITS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
+for value = 0, 4095 do
+  digit_pairs[value] = DIGITS:byte(rshift(value, 6) + 1) + 256 * DIGITS:byte(band(value, 63) + 1)
+end
+
+-- Copies up to the next special or zero byte. The C library searches with vector instructions where it can.
+local function copy_ordinary(src, i, dst, o)
+  local length = tonumber(C.strcspn(src + i, SPECIAL))
+  copy(dst + o, src + i, length)
+  return i + length, o + length
+end
 
 local function escaped(src, i, stop, dst, o)
+  local following = src[stop]
+  src[stop] = 0 -- This ends the search.
+  i, o = copy_ordinary(src, i, dst, o)
   while i < stop do
-    local c = src[i]
-    if c == TAB then
-      dst[o], dst[o + 1] = BACKSLASH, 116
-      o = o + 2
-    elseif c == NEWLINE then
-      dst[o], dst[o + 1] = BACKSLASH, 110
-      o = o + 2
-    elseif c == BACKSLASH then
-      dst[o], dst[o + 1] = BACKSLASH, BACKSLASH
-      o = o + 2
-    else
-      dst[o] = c
+    if src[i] ~= 0 then
+      dst[o] = BACKSLASH
       o = o + 1
     end
-    i = i + 1
+    dst[o] = letters[src[i]]
+    i, o = copy_ordinary(src, i + 1, dst, o + 1)
   end
+  src[stop] = following
   return o
 end
 
@@ -64,16 +78,39 @@ local function plain(src, i, length, dst, o)
   return o + length
 end
 
-local function group(a, b, c, dst, o)
-  dst[o] = digits[rshift(a, 2)]
-  dst[o + 1] = digits[bor(lshift(band(a, 3), 4), rshift(b, 4))]
-  dst[o + 2] = digits[bor(lshift(band(b, 15), 2), rshift(c, 6))]
-  dst[o + 3] = digits[band(c, 63)]
+-- Writes four Base64 digits for a value of 24 bits.
+local function group(value, to)
+  cast(quads, to)[0] = bor(digit_pairs[rshift(value, 12)], lshift(digit_pairs[band(value, 4095)], 16))
+end
+
+-- These encode 3, 9 and 27 bytes, and read one more. They have no loops, because LuaJIT runs short inner loops slowly.
+local function encode_3(from, to)
+  group(rshift(bswap(cast(quads, from)[0]), 8), to)
+end
+
+local function encode_9(from, to)
+  encode_3(from, to)
+  encode_3(from + 3, to + 4)
+  encode_3(from + 6, to + 8)
+end
+
+local function encode_27(from, to)
+  encode_9(from, to)
+  encode_9(from + 9, to + 12)
+  encode_9(from + 18, to + 24)
+end
+
+-- Writes a line break and a full line.
+local function encode_line(from, to)
+  to[0], to[1] = BACKSLASH, 110
+  encode_27(from, to + 2)
+  encode_27(from + 27, to + 38)
+  encode_3(from + 54, to + 74)
 end
 
 -- Like the server, break Base64 into lines of 76 characters. The line break is escaped like any other newline.
 local function wrap_line(S, dst, o)
-  if S.line == 76 then
+  if S.line == LINE_DIGITS then
     dst[o], dst[o + 1] = BACKSLASH, 110
     o = o + 2
     S.line = 0
@@ -88,15 +125,20 @@ local function base64(S, src, i, stop, dst, o)
       S.carry, S.carried = bor(lshift(S.carry, 8), src[i]), 2
     else
       o = wrap_line(S, dst, o)
-      group(rshift(S.carry, 8), band(S.carry, 255), src[i], dst, o)
+      group(bor(lshift(S.carry, 8), src[i]), dst + o)
       o, S.carried = o + 4, 0
     end
     i = i + 1
   end
   while i + 3 <= stop do
-    o = wrap_line(S, dst, o)
-    group(src[i], src[i + 1], src[i + 2], dst, o)
-    o, i = o + 4, i + 3
+    if S.line == LINE_DIGITS and i + LINE_BYTES <= stop then
+      encode_line(src + i, dst + o)
+      o, i = o + 2 + LINE_DIGITS, i + LINE_BYTES
+    else
+      o = wrap_line(S, dst, o)
+      encode_3(src + i, dst + o)
+      o, i = o + 4, i + 3
+    end
   end
   if S.carried == 0 and i < stop then
     if i + 1 == stop then
@@ -112,10 +154,10 @@ local function base64_end(S, dst, o)
   if S.carried > 0 then
     o = wrap_line(S, dst, o)
     if S.carried == 1 then
-      group(S.carry, 0, 0, dst, o)
+      group(lshift(S.carry, 16), dst + o)
       dst[o + 2] = 61
     else
-      group(rshift(S.carry, 8), band(S.carry, 255), 0, dst, o)
+      group(lshift(S.carry, 8), dst + o)
     end
     dst[o + 3] = 61
     o = o + 4

@@ -167,3 +167,12 @@ def test_buffer_has_room_for_fields_that_grow_most_when_encoded(value: Value, ki
         before = result_set.READ_BYTES if result_set.BLOCK_BYTES - lines.length < 40_000 else 8 * 1024
         if lines.length >= result_set.BLOCK_BYTES:
             lines.block()
+
+
+@pytest.mark.parametrize("kind", [ESCAPED, BASE64])
+def test_value_can_end_and_be_cut_at_every_position(kind: int) -> None:
+    content = bytes(random.Random(kind).choices(b"\0\t\n\\ab\xff", k=3 * 57 + 3))
+    for size in range(len(content) + 8):
+        # The length of the second field is a tab, which must neither be escaped nor be lost.
+        rows: list[list[Value]] = [[content, b"123456789"], [content[:size], b"123456789"]]
+        assert lines_of(wire(rows), [kind, PLAIN], iter([size, 1000]))[0] == expected(rows, [kind, PLAIN])
