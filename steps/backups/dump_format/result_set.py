@@ -16,8 +16,8 @@ from typing import Any
 from steps.clients.mysql.connection import Connection
 from steps.core.errors import StepError
 
-READ_BYTES = 64 * 1024
-"""Maximum size of one socket read. With TLS, a read returns at most 16 KiB."""
+READ_BYTES = 128 * 1024
+"""Maximum number of bytes that are parsed at once."""
 BLOCK_BYTES = 512 * 1024
 """Number of output bytes to accumulate before yielding them as one block of dump lines."""
 MAX_GROWTH = 3
@@ -69,7 +69,7 @@ class ResultSetReader:
     def __init__(self, kinds: Sequence[int]) -> None:
         lua, new_parser = run_lua(_PARSER)
         self._feed, self._text = new_parser(lua.table_from(list(kinds)))
-        # The spare bytes (`SLACK`) let the parser copy eight bytes at a time, even past the end of a field.
+        # The spare bytes (`SLACK`) let the parser read and write up to 16 bytes past the end of a field.
         self._in, self._out = bytearray(READ_BYTES + SLACK), bytearray(BLOCK_BYTES + MAX_GROWTH * READ_BYTES + SLACK)
         self._in_address, self._out_address = (
             ctypes.addressof(ctypes.c_char.from_buffer(buffer)) for buffer in (self._in, self._out)

@@ -12,6 +12,7 @@ import socket
 import ssl
 from collections import deque
 from collections.abc import Callable, Generator, Iterator
+from contextlib import suppress
 from typing import Any, Protocol
 
 from mysql.connector import DatabaseError, InterfaceError, OperationalError, ProgrammingError, cursor, errorcode
@@ -114,6 +115,18 @@ def _log_once(message: str) -> None:
     ordinary connection failure and retry.
     """
     log("certificate-rejected", message=message)
+
+
+def _receive_available(sock: socket.socket, buffer: memoryview) -> int:
+    """Wait for data, and read all that has arrived and fits. With TLS, one read returns at most a record of 16 KiB."""
+    count = sock.recv_into(buffer)
+    timeout = sock.gettimeout()
+    sock.settimeout(0)
+    with suppress(OSError):  # Nothing more has arrived, or the connection is lost and the next call reports that.
+        while count < len(buffer) and (more := sock.recv_into(buffer[count:])):
+            count += more
+    sock.settimeout(timeout)
+    return count
 
 
 class Readable(Protocol):
@@ -222,7 +235,7 @@ class Connection(MySQLConnection):
         sock.settimeout(float(self._read_timeout) if self._read_timeout else None)
         while True:
             try:
-                count = sock.recv_into(next_buffer())
+                count = _receive_available(sock, next_buffer())
             except OSError as error:
                 raise OperationalError(errno=2013, values=(address, str(error))) from error
             if not count:
