@@ -38,7 +38,7 @@ MAGIC = b"tiphys\x00\x01"
 SALT_BYTES, TAG_BYTES, NONCE_BYTES = 32, 16, 12
 HEADER_BYTES = len(MAGIC) + SALT_BYTES
 _FILE = "tiphys.json"
-_PRIVATE = ("keys", "dataSha256")
+_PRIVATE = ("keys", "dataSha256", "dataBlake3")
 """Fields of a file's entry in ``tiphys.json`` that reveal row data."""
 
 

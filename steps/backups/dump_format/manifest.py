@@ -57,6 +57,7 @@ class File:
         data_sha256: Hex digest of the uncompressed rows, if it was recorded.
         keys: Primary key range (see `KeyRange` in `dump_format.key_ranges`). It is None if the table has no
             primary key or another tool wrote the chunk.
+        data_blake3: Hex digest of the uncompressed rows, if it was recorded instead of `data_sha256`.
     """
 
     size: int
@@ -65,6 +66,12 @@ class File:
     data_bytes: int | None = None
     data_sha256: str | None = None
     keys: dict[str, Any] | None = None
+    data_blake3: str | None = None
+
+    @property
+    def is_comparable(self) -> bool:
+        """Whether the chunk's rows can be compared with those of a table."""
+        return bool(self.data_sha256 or self.data_blake3) and self.keys is not None
 
 
 @dataclass(frozen=True)
@@ -269,6 +276,7 @@ class Manifest:
                     entry.get("dataBytes"),
                     entry.get("dataSha256"),
                     entry.get("keys"),
+                    entry.get("dataBlake3"),
                 )
                 for name, entry in document["files"].items()
             }
@@ -321,6 +329,7 @@ def _file_to_json(file: File) -> dict[str, Any]:
         "rows": file.rows,
         "dataBytes": file.data_bytes,
         "dataSha256": file.data_sha256,
+        "dataBlake3": file.data_blake3,
         "keys": file.keys,
     }
     return entry | {name: value for name, value in optional.items() if value is not None}

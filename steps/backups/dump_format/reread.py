@@ -1,7 +1,6 @@
 """Rereads a chunk's rows from any server, in exactly the format that the backup used.
 
-`verify-backup` uses this to compare a restored table with the backup. The SHA-256 of the output must equal the chunk's
-`data_sha256`.
+`verify-backup` uses this to compare a restored table with the backup. The output must have the chunk's `RowHash`.
 """
 
 from __future__ import annotations

@@ -48,6 +48,11 @@ def can_split(source: TableSource) -> bool:
     return bool(source.key) and can_split_by(source.key[0])
 
 
+def is_counted(keys: KeyRange) -> bool:
+    """Return whether `split_table` has counted the rows of a range. Only such a range ends below its upper bound."""
+    return not keys.inclusive
+
+
 def _split_by_integers(
     connection: Connection, source: TableSource, rows: int, row_bytes: int, bytes_per_chunk: int
 ) -> Iterator[tuple[KeyRange, int]]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import count
 from threading import Condition
 
@@ -13,7 +13,7 @@ from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.layout import Chunk
 from steps.backups.dump_format.row_reader import Block, TableSource, read_rows
 from steps.backups.dumping.json_screen import JsonScreen
-from steps.backups.dumping.split_table import can_split, split_table
+from steps.backups.dumping.split_table import can_split, is_counted, split_table
 from steps.backups.dumping.table_versions import TableLocks, Versions, table_changed
 from steps.backups.dumping.writer import BackupWriter
 from steps.clients.mysql.connection import Connection, refuses_statement, translate_error
@@ -37,6 +37,7 @@ class TableTask:
     base: str
     rows: int
     row_bytes: int
+    is_transactional: bool = False
 
     @property
     def weight(self) -> int:
@@ -46,12 +47,13 @@ class TableTask:
 
 @dataclass(frozen=True)
 class ChunkTask:
-    """A chunk that is defined by a key range."""
+    """A chunk that is defined by a key range. `counted_rows` is its exact number of rows, if that is known."""
 
     source: TableSource
     chunk: Chunk
     keys: KeyRange
     weight: int
+    counted_rows: int | None = None
 
 
 Task = TableTask | ChunkTask
@@ -185,7 +187,9 @@ class Reader:
             self.work.cut()
         keys = task.keys if isinstance(task, ChunkTask) else source.whole
         screen = JsonScreen(source, keys) if source.json_types and json_columns(source) else None
-        rows = screen.watch(self._rows(source, keys)) if screen else self._rows(source, keys)
+        rows = self._rows(source, keys, task.counted_rows if isinstance(task, ChunkTask) else None)
+        if screen:
+            rows = screen.watch(rows)
         if isinstance(task, ChunkTask):
             self.writer.chunk(task.chunk, rows, _keys_for_manifest(source, keys))
             files = [task.chunk.file]
@@ -200,14 +204,20 @@ class Reader:
         for next_keys, next_rows in ranges:
             if self.work.stopped:
                 raise ReaderStopped("Another connection of this backup failed.")
-            self.work.add(ChunkTask(task.source, Chunk(task.base, number, False), keys, rows * task.row_bytes))
+            counted_rows = rows if task.is_transactional and is_counted(keys) else None
+            chunk = Chunk(task.base, number, False)
+            self.work.add(ChunkTask(task.source, chunk, keys, rows * task.row_bytes, counted_rows))
             number, keys, rows = number + 1, next_keys, next_rows
         weight = rows * task.row_bytes if number else task.weight
         self.work.add(ChunkTask(task.source, Chunk(task.base, number, True), keys, weight))
         self.work.cut()
 
-    def _rows(self, source: TableSource, keys: KeyRange) -> Iterator[Block]:
-        for block in read_rows(self.connection, source, keys):
+    def _rows(self, source: TableSource, keys: KeyRange, counted_rows: int | None) -> Iterator[Block]:
+        limit = ""
+        if counted_rows:
+            # The server compares every row with an upper bound several times, which is slow for a text key.
+            keys, limit = replace(keys, high=()), f" LIMIT {counted_rows}"
+        for block in read_rows(self.connection, source, keys, limit):
             if self.work.stopped:
                 raise ReaderStopped("Another connection of this backup failed.")
             self.pace(len(block.data))

@@ -18,6 +18,7 @@ import zstandard
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.layout import SUFFIX, Chunk, ChunkIndex
 from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
+from steps.backups.dump_format.row_hash import RowHash
 from steps.backups.dump_format.row_reader import Block
 from steps.backups.encryption import Cipher
 from steps.clients.s3.bucket import Bucket, ObjectExists, Upload
@@ -38,16 +39,23 @@ class BackupWriter:
         prefix: Key prefix of the backup, including the trailing slash.
         advance: Progress callback that receives the number of rows written.
         cipher: Cipher for all files, or None for an unencrypted backup.
+        uses_blake3: Whether the rows are hashed with BLAKE3 instead of SHA-256.
 
     Attributes:
         files: Manifest entries of the completed files, by name.
     """
 
     def __init__(
-        self, bucket: Bucket, prefix: str, advance: Callable[[int], None], cipher: Cipher | None = None
+        self,
+        bucket: Bucket,
+        prefix: str,
+        advance: Callable[[int], None],
+        cipher: Cipher | None = None,
+        uses_blake3: bool = False,
     ) -> None:
         self.bucket, self.prefix, self.files = bucket, prefix, dict[str, File]()
         self.cipher = cipher
+        self.uses_blake3 = uses_blake3
         self._advance, self._ending = advance, False
         self._marker = ""
         self._lock = threading.Lock()
@@ -200,7 +208,7 @@ class _ChunkStream:
         self.index = ChunkIndex()
         self.rows = 0
         self.whole = True
-        self._sha256 = hashlib.sha256()
+        self._row_hash = RowHash(uses_blake3=writer.uses_blake3)
         self._compressor = zstandard.ZstdCompressor(level=COMPRESSION_LEVEL).compressobj()
 
     @property
@@ -225,7 +233,7 @@ class _ChunkStream:
             return
         self.whole = block.data[-1] == ord("\n")
         self.upload.write(self._compressor.compress(block.data))
-        self._sha256.update(block.data)
+        self._row_hash.update(block.data)
         self.index.add(block.data)
         self.rows += block.rows
         self.writer.count(block.rows)
@@ -237,8 +245,8 @@ class _ChunkStream:
         self.upload.finish()
         name = self.upload.key.removeprefix(self.writer.prefix)
         keys = None if self.keys is None else self.keys.to_json()
-        upload, data_sha256 = self.upload, self._sha256.hexdigest()
-        self.writer._record(name, File(upload.size, upload.sha256, self.rows, self.length, data_sha256, keys))
+        file = File(self.upload.size, self.upload.sha256, self.rows, self.length, keys=keys)
+        self.writer._record(name, self._row_hash.added_to(file))
         self.writer.put(name + SUFFIX, self.index.dump())
 
 

@@ -242,6 +242,7 @@ def backup(options: BackupOptions) -> BackupOutputs:
             exact_json=options.exact_json,
             differential=options.differential and not diverged,
             base_age_days=options.base_age_days,
+            uses_blake3=True,
         )
         with fail_on_sigterm() if job.physical else nullcontext():
             manifest, seconds = back_up(job)
@@ -338,6 +339,7 @@ class BackupJob:
         exact_json: Whether a dump records the types of the values in JSON documents.
         differential: Whether a physical backup is a differential or a new base.
         base_age_days: The age at which a base is replaced.
+        uses_blake3: Whether a dump hashes its rows with BLAKE3. The default suits callers that read `data_sha256`.
     """
 
     topology: Topology
@@ -358,6 +360,7 @@ class BackupJob:
     exact_json: bool = True
     differential: bool = False
     base_age_days: int = BASE_AGE_DAYS
+    uses_blake3: bool = False
 
 
 def back_up(job: BackupJob) -> tuple[Manifest, float]:
@@ -495,6 +498,7 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
         diverged=job.diverged,
         disabled_events=frozenset(statuses) - events,
         exact_json=job.exact_json,
+        uses_blake3=job.uses_blake3,
     )
     with (
         # Hold a lease on the backup. Without one, prune-backups deletes an unfinished backup after a day of no writes.

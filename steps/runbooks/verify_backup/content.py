@@ -14,6 +14,7 @@ from steps.backups.dump_format.histograms import read_histograms
 from steps.backups.dump_format.manifest import File, Manifest
 from steps.backups.dump_format.metadata import RestorePlan, TablePlan
 from steps.backups.dump_format.reread import reread_chunk, reread_types
+from steps.backups.dump_format.row_hash import RowHash
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import read_libraries
 from steps.backups.dump_format.source import Source, read_all
@@ -131,7 +132,7 @@ def _tasks(  # noqa: C901
     yield _Task(table.name, size // 2, check)
     for chunk in table.chunks:
         file = manifest.files[chunk.file]
-        if file.data_sha256 is None or file.keys is None:
+        if not file.is_comparable:
             yield _Task(table.name, 0, _count_uncompared(lock))
         else:
             yield _Task(table.name, chunk.data_bytes, _compare_chunk(table, chunk.file, file, lock, advance))
@@ -152,13 +153,13 @@ def _compare_chunk(
     table: TablePlan, name: str, file: File, lock: threading.Lock, advance: Callable[[int], None]
 ) -> Callable[[Connection, _TableFindings], None]:
     def work(connection: Connection, found: _TableFindings) -> None:
-        sha256, size = hashlib.sha256(), 0
+        row_hash, size = RowHash.like(file), 0
         for part in reread_chunk(connection, table.meta.schema, table.meta.table, file):
-            sha256.update(part)
+            row_hash.update(part)
             size += len(part)
             advance(len(part))
         with lock:
-            if sha256.hexdigest() == file.data_sha256:
+            if row_hash.matches(file):
                 found.same += 1
             elif size != file.data_bytes:
                 found.bad.append(f"the restored rows of {name} have {size} bytes, but {file.data_bytes} in the backup")

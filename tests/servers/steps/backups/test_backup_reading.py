@@ -73,6 +73,8 @@ KEYS = {
     "stamps": ("k TIMESTAMP(3)", "k", "FROM_UNIXTIME(1 + n * 123456.789)"),
     "few": ("k INT, l VARCHAR(30), m DATE", "k, l, m", f"n MOD 2, {TEXT}, DATE '2020-01-01'"),
     "many": ("k BIGINT UNSIGNED, l INT", "k, l", "18446744073709551615 - n DIV 3, n MOD 3"),
+    "padded": ("k VARCHAR(9) COLLATE utf8mb4_bin", "k", "CONCAT(n DIV 3, ELT(1 + n MOD 3, '\t', ' ', ' x'))"),
+    "zeros": ("k DATE, l INT", "k, l", "IF(n MOD 3, '0000-00-00', '2020-01-01'), n"),
     "down": ("k VARCHAR(60)", "k DESC", TEXT),
 }
 """Tables that are chunked by key. Each value is (column definitions, key columns, SQL expressions for row `n`)."""

@@ -133,7 +133,7 @@ def manifest(**files: File) -> Manifest:
 
 
 def stored_manifest(cipher: Cipher) -> bytes:
-    chunk = File(10, "0" * 64, 3, 20, "f" * 64, {"low": ["6D61696C40"], "columns": ["email"]})
+    chunk = File(10, "0" * 64, 3, 20, "f" * 64, {"low": ["6D61696C40"], "columns": ["email"]}, "e" * 64)
     return cipher.seal_manifest(manifest(a=chunk, b=File(1, "1" * 64)).dump())
 
 
@@ -145,6 +145,7 @@ def test_manifest_is_readable_without_the_key_but_hides_row_data(cipher: Cipher)
     assert b"6D61696C40" not in content and b"f" * 64 not in content and b"email" not in content
     again = Manifest.parse(cipher.open_manifest(content))
     assert again.files["a"].keys == {"low": ["6D61696C40"], "columns": ["email"]}
+    assert b"e" * 64 not in content and again.files["a"].data_blake3 == "e" * 64
     assert again.files["a"].data_sha256 == "f" * 64 and again.files["b"].keys is None
 
 

@@ -28,12 +28,13 @@ from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.state.topology import majority_topology, read_views
 from steps.core.errors import BadParameters, StepError
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.step import BackupJob, back_up
 from steps.runbooks.verify_backup.checks import check_data
 from steps.runbooks.verify_backup.objects import check_objects
 from steps.runbooks.verify_backup.queries import run_queries
 from steps.runbooks.verify_backup.report import late_report, read_result
 from steps.runbooks.verify_backup.step import moment_of, read_manifest, with_manifest
+from tests.help.backups.server import alone
 from tests.help.mysql.features import has_feature, if_feature
 from tests.help.mysql.group import MEMBER, ROOT, Server
 
@@ -94,9 +95,8 @@ def world(server: Server, bucket: Bucket) -> Iterator[BackedUpServer]:
         for statement in STATEMENTS:
             query(connection, statement)
         topology = majority_topology("demo", 1, *read_views({"demo-0": ADDRESS}, ROOT))
-        created, _ = back_up(
-            topology, ROOT, bucket, "tiphys", Selection((), (), ("root",)), parallel=2, bytes_per_chunk=40_000
-        )
+        selection = Selection((), (), ("root",))
+        created, _ = back_up(BackupJob(topology, ROOT, bucket, "tiphys", selection, 2, 40_000, uses_blake3=True))
         questions = (
             UserQuery("orders", f"SELECT COUNT(*) FROM `{SCHEMA}`.orders", ">= 3000"),
             UserQuery("zone", "SELECT @@time_zone, @@transaction_read_only", [["+00:00", 1]]),
@@ -292,9 +292,18 @@ def test_stored_column_computed_in_another_time_zone_is_reported(world: BackedUp
     assert world.bad_tables() == {"sale": ("column day differs from its values in the backup, computed in +02:00",)}
 
 
+@pytest.mark.variation
+def test_rows_of_an_earlier_release_are_compared_by_their_sha256(world: BackedUpServer, modify: Any) -> None:
+    earlier, _ = back_up(BackupJob(alone(ADDRESS, "earlier"), ROOT, world.bucket, "tiphys", Selection((SCHEMA,)), 1))
+    assert b"dataSha256" in earlier.dump() and b"dataSha256" not in world.manifest.dump()
+    world = dataclasses.replace(world, folder=backup_prefix(earlier.name))
+    modify("UPDATE orders SET what = UPPER(what) WHERE id = 7", "UPDATE orders SET what = LOWER(what) WHERE id = 7")
+    assert list(world.bad_tables()) == ["orders"]
+
+
 def test_chunks_without_key_ranges_are_only_counted(world: BackedUpServer, modify: Any) -> None:
     files = {
-        name: dataclasses.replace(file, data_sha256=None, keys=None) if "@orders@" in name else file
+        name: dataclasses.replace(file, data_blake3=None, keys=None) if "@orders@" in name else file
         for name, file in world.manifest.files.items()
     }
     content = dataclasses.replace(world.manifest, files=files).dump()
