@@ -26,7 +26,7 @@ cluster, pause its sync and set `sync-paused`, because reverting the version can
 
 PROCEEDS = "{{steps.check-upgrade.outputs.parameters.goes-on}} == true"
 NEEDS_BACKUP = "{{steps.check-upgrade.outputs.parameters.needs-backup}} == true"
-_LAST_PARAMETERS = {"Switchover": ("transaction-seconds",), "Rehearsal": ("rehearse",)}
+_LAST_PARAMETERS = {"Switchover": ("transaction-seconds",), "Rehearsal": ("rehearse",), "Pause": ("max-pause-seconds",)}
 
 
 def build() -> WorkflowTemplate:

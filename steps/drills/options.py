@@ -171,6 +171,7 @@ class DrillOptions(RunOptions):
     max_app_downtime_seconds: float | None = option_field(_max_app_downtime)
     transaction_seconds: int = option_field(switching.transaction_seconds)
     accept: str | None = option_field(switching.accept)
+    max_pause_seconds: int | None = option_field(switching.max_pause_seconds)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -92,7 +92,7 @@ def run_drill(
     values = asdict(options) | {"app_url": endpoint.url if endpoint else ""}
     names = values.keys() & {each.name for each in fields(DrillParameters)}
     parameters = DrillParameters(**{name: values[name] for name in names})
-    context = replace(context, switch_rules=SwitchRules.parse(options.transaction_seconds, options.accept))
+    context = replace(context, switch_rules=SwitchRules.of(options))
     by_hand = not os.environ.get("TIPHYS_WORKFLOW")
     drill = Drill(facts, context, fault, parameters, app_endpoint=endpoint, stop_reason=stop_reason, by_hand=by_hand)
     return drill.measure()

@@ -25,6 +25,7 @@ DRILL = {
     "Abort": ("abort-no-quorum-seconds", "abort-no-primary-seconds", "abort-write-downtime-seconds"),
     "Switchover": ("transaction-seconds", "accept"),
     "Verdict": ("max-app-downtime-seconds",),
+    "Pause": ("max-pause-seconds",),
 }
 """The parameter groups on a drill's submit form. Add new parameters last, so that the others keep their positions."""
 

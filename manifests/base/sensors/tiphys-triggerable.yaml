@@ -151,6 +151,7 @@ data:
     {"name": "timeout-seconds", "default": "60", "kind": "integer", "minimum": 5, "maximum": 3600}
     {"name": "dry-run", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
     {"name": "off-node", "default": "", "kind": "text", "text": {"name": "a node name", "alphabet": "a-z0-9.-", "max_length": 253, "first": "a-z0-9", "last": "a-z0-9", "form": "", "example": "worker-2"}}
+    {"name": "max-pause-seconds", "default": "", "kind": "integer", "minimum": 1, "maximum": 3600}
   upgrade-cluster: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "version", "kind": "text", "text": {"name": "a version", "alphabet": "0-9.", "max_length": 12, "first": "0-9", "last": "0-9", "form": "version", "example": "9.7.4"}}

@@ -114,6 +114,9 @@ spec:
       - name: max-app-downtime-seconds
         description: 'Verdict: application downtime budget. The drill fails if the application at app-url is unavailable for longer than this many seconds, or is still unavailable at the end. If empty, the application does not affect the verdict.'
         value: ''
+      - name: max-pause-seconds
+        description: 'Pause: seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: failover-drill
@@ -237,6 +240,7 @@ spec:
           - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--accept={{inputs.parameters.accept}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--fault={{inputs.parameters.fault}}"
           - "--survivor={{inputs.parameters.survivor}}"
           - "--allow-outage={{inputs.parameters.allow-outage}}"
@@ -389,6 +393,7 @@ spec:
           - name: max-app-downtime-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: fault
           - name: survivor
           - name: allow-outage
@@ -459,6 +464,7 @@ spec:
           - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--accept={{inputs.parameters.accept}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--fault={{inputs.parameters.fault}}"
           - "--survivor={{inputs.parameters.survivor}}"
           - "--allow-outage={{inputs.parameters.allow-outage}}"
@@ -634,6 +640,7 @@ spec:
           - name: max-app-downtime-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: fault
           - name: survivor
           - name: allow-outage
@@ -1291,6 +1298,8 @@ spec:
                   value: '{{workflow.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: fault
                   value: '{{workflow.parameters.fault}}'
                 - name: survivor
@@ -1400,6 +1409,8 @@ spec:
                   value: '{{workflow.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: fault
                   value: '{{workflow.parameters.fault}}'
                 - name: survivor
@@ -1424,6 +1435,7 @@ spec:
           - name: max-app-downtime-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: fault
           - name: survivor
           - name: allow-outage
@@ -1460,6 +1472,8 @@ spec:
                   value: '{{inputs.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: fault
                   value: '{{inputs.parameters.fault}}'
                 - name: survivor
@@ -1649,6 +1663,7 @@ spec:
           - transaction-seconds={{inputs.parameters.transaction-seconds}}
           - accept={{inputs.parameters.accept}}
           - max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}
+          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
         command:
           - step
           - call
@@ -1726,6 +1741,8 @@ spec:
           - name: accept
             value: ''
           - name: max-app-downtime-seconds
+            value: ''
+          - name: max-pause-seconds
             value: ''
       outputs:
         parameters:

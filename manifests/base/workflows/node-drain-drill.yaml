@@ -145,6 +145,9 @@ spec:
       - name: max-app-downtime-seconds
         description: 'Verdict: application downtime budget. The drill fails if the application at app-url is unavailable for longer than this many seconds, or is still unavailable at the end. If empty, the application does not affect the verdict.'
         value: ''
+      - name: max-pause-seconds
+        description: 'Pause: seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: node-drain-drill
@@ -268,6 +271,7 @@ spec:
           - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--accept={{inputs.parameters.accept}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--target={{inputs.parameters.target}}"
           - "--node={{inputs.parameters.node}}"
           - "--switchover-first={{inputs.parameters.switchover-first}}"
@@ -425,6 +429,7 @@ spec:
           - name: max-app-downtime-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: target
           - name: node
           - name: switchover-first
@@ -510,6 +515,7 @@ spec:
           - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--accept={{inputs.parameters.accept}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--target={{inputs.parameters.target}}"
           - "--node={{inputs.parameters.node}}"
           - "--switchover-first={{inputs.parameters.switchover-first}}"
@@ -691,6 +697,7 @@ spec:
           - name: max-app-downtime-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: target
           - name: node
           - name: switchover-first
@@ -1357,6 +1364,8 @@ spec:
                   value: '{{workflow.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: target
                   value: '{{workflow.parameters.target}}'
                 - name: node
@@ -1478,6 +1487,8 @@ spec:
                   value: '{{workflow.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: target
                   value: '{{workflow.parameters.target}}'
                 - name: node
@@ -1516,6 +1527,7 @@ spec:
           - name: max-app-downtime-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: target
           - name: node
           - name: switchover-first
@@ -1560,6 +1572,8 @@ spec:
                   value: '{{inputs.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: target
                   value: '{{inputs.parameters.target}}'
                 - name: node
@@ -1786,6 +1800,7 @@ spec:
           - transaction-seconds={{inputs.parameters.transaction-seconds}}
           - accept={{inputs.parameters.accept}}
           - max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}
+          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
         command:
           - step
           - call
@@ -1876,6 +1891,8 @@ spec:
           - name: accept
             value: ''
           - name: max-app-downtime-seconds
+            value: ''
+          - name: max-pause-seconds
             value: ''
       outputs:
         parameters:

@@ -48,6 +48,9 @@ spec:
       - name: accept
         description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
         value: ''
+      - name: max-pause-seconds
+        description: Seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: resize-storage-gate
@@ -110,6 +113,7 @@ spec:
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--accept={{inputs.parameters.accept}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -168,6 +172,7 @@ spec:
           - name: dry-run
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -460,6 +465,8 @@ spec:
                   value: '{{workflow.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
             template: resize-storage-gate-resize-storage-run
@@ -489,6 +496,7 @@ spec:
           - name: dry-run
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
       outputs:
         parameters:
@@ -521,6 +529,8 @@ spec:
                   value: '{{inputs.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: resize-storage
@@ -617,6 +627,7 @@ spec:
           - dry-run={{inputs.parameters.dry-run}}
           - transaction-seconds={{inputs.parameters.transaction-seconds}}
           - accept={{inputs.parameters.accept}}
+          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
         command:
           - step
           - call
@@ -664,6 +675,8 @@ spec:
           - name: transaction-seconds
             value: "20"
           - name: accept
+            value: ''
+          - name: max-pause-seconds
             value: ''
       outputs:
         parameters:

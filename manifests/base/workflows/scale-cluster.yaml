@@ -54,6 +54,9 @@ spec:
       - name: accept
         description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
         value: ''
+      - name: max-pause-seconds
+        description: Seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: scale-cluster-gate
@@ -117,6 +120,7 @@ spec:
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--accept={{inputs.parameters.accept}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -176,6 +180,7 @@ spec:
           - name: timeout-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -494,6 +499,8 @@ spec:
                   value: '{{workflow.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
             template: scale-cluster-gate-scale-cluster-run
@@ -524,6 +531,7 @@ spec:
           - name: timeout-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
       outputs:
         parameters:
@@ -560,6 +568,8 @@ spec:
                   value: '{{inputs.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster-gate-scale-cluster-run-slot
@@ -578,6 +588,7 @@ spec:
           - name: timeout-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
       outputs:
         parameters:
@@ -612,6 +623,8 @@ spec:
                   value: '{{inputs.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster
@@ -630,6 +643,7 @@ spec:
           - name: timeout-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
       outputs:
         parameters:
@@ -664,6 +678,8 @@ spec:
                   value: '{{inputs.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster-gate-scale-cluster-run-lock
@@ -779,6 +795,7 @@ spec:
           - timeout-seconds={{inputs.parameters.timeout-seconds}}
           - transaction-seconds={{inputs.parameters.transaction-seconds}}
           - accept={{inputs.parameters.accept}}
+          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
         command:
           - step
           - call
@@ -829,6 +846,8 @@ spec:
           - name: transaction-seconds
             value: ''
           - name: accept
+            value: ''
+          - name: max-pause-seconds
             value: ''
       outputs:
         parameters:

@@ -71,6 +71,9 @@ spec:
       - name: accept
         description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
         value: ''
+      - name: max-pause-seconds
+        description: Seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: set-resources-gate
@@ -137,6 +140,7 @@ spec:
           - "--sync-paused={{inputs.parameters.sync-paused}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--accept={{inputs.parameters.accept}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -199,6 +203,7 @@ spec:
           - name: sync-paused
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -511,6 +516,8 @@ spec:
                   value: '{{workflow.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
             template: set-resources-gate-set-resources-run
@@ -544,6 +551,7 @@ spec:
           - name: sync-paused
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
       outputs:
         parameters:
@@ -584,6 +592,8 @@ spec:
                   value: '{{inputs.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: set-resources
@@ -684,6 +694,7 @@ spec:
           - sync-paused={{inputs.parameters.sync-paused}}
           - transaction-seconds={{inputs.parameters.transaction-seconds}}
           - accept={{inputs.parameters.accept}}
+          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
         command:
           - step
           - call
@@ -740,6 +751,8 @@ spec:
           - name: transaction-seconds
             value: "20"
           - name: accept
+            value: ''
+          - name: max-pause-seconds
             value: ''
       outputs:
         parameters:

@@ -60,6 +60,9 @@ spec:
       - name: off-node
         description: Node that is about to be drained. The primary moves to another node if it is on this one. Otherwise the run succeeds without a change.
         value: ''
+      - name: max-pause-seconds
+        description: Seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: switch-primary-gate
@@ -154,6 +157,7 @@ spec:
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--accept={{inputs.parameters.accept}}"
           - "--off-node={{inputs.parameters.off-node}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -214,6 +218,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: off-node
+          - name: max-pause-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -522,6 +527,8 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: off-node
                   value: '{{workflow.parameters.off-node}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
             template: switch-primary-gate-switch-primary-run
@@ -553,6 +560,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: off-node
+          - name: max-pause-seconds
           - name: can-ask
       outputs:
         parameters:
@@ -589,6 +597,8 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: off-node
                   value: '{{inputs.parameters.off-node}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: switch-primary
@@ -687,6 +697,7 @@ spec:
           - dry-run={{inputs.parameters.dry-run}}
           - accept={{inputs.parameters.accept}}
           - off-node={{inputs.parameters.off-node}}
+          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
         command:
           - step
           - call
@@ -739,6 +750,8 @@ spec:
           - name: accept
             value: ''
           - name: off-node
+            value: ''
+          - name: max-pause-seconds
             value: ''
       outputs:
         parameters:

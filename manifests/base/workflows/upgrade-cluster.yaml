@@ -76,6 +76,9 @@ spec:
           - "true"
           - "false"
         value: "true"
+      - name: max-pause-seconds
+        description: 'Pause: seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: upgrade
@@ -204,6 +207,7 @@ spec:
           - "--sync-paused={{inputs.parameters.sync-paused}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--rehearse={{inputs.parameters.rehearse}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -367,6 +371,7 @@ spec:
           - name: sync-paused
           - name: transaction-seconds
           - name: rehearse
+          - name: max-pause-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -742,6 +747,7 @@ spec:
           - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--sync-paused={{inputs.parameters.sync-paused}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -903,6 +909,7 @@ spec:
           - name: allow-outage
           - name: sync-paused
           - name: transaction-seconds
+          - name: max-pause-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -1249,6 +1256,8 @@ spec:
                   value: '{{workflow.parameters.transaction-seconds}}'
                 - name: rehearse
                   value: '{{workflow.parameters.rehearse}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
             template: check-upgrade
@@ -1308,6 +1317,8 @@ spec:
                   value: '{{workflow.parameters.sync-paused}}'
                 - name: transaction-seconds
                   value: '{{workflow.parameters.transaction-seconds}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
             template: upgrade-cluster
             when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true)'
     - name: upgrade-approved
@@ -1490,6 +1501,7 @@ spec:
           - member-timeout-seconds={{inputs.parameters.member-timeout-seconds}}
           - transaction-seconds={{inputs.parameters.transaction-seconds}}
           - rehearse={{inputs.parameters.rehearse}}
+          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
         command:
           - step
           - call
@@ -1546,6 +1558,8 @@ spec:
             value: "20"
           - name: rehearse
             value: "true"
+          - name: max-pause-seconds
+            value: ''
       outputs:
         parameters:
           - name: run

@@ -83,7 +83,7 @@ def drill_preflight(options: FailoverPreflightOptions) -> DrillPreflightOutputs:
     target = choose_target(context, fault, facts.topology)
     require_preconditions(context, fault, target)
     plan = describe_plan(facts, fault, fault.describe(target), dry_run=options.dry_run)
-    rules = SwitchRules.parse(options.transaction_seconds, options.accept)
+    rules = SwitchRules.of(options)
     if target.preferred_primary:
         plan = " ".join([plan, *session_warnings(context, facts.topology, rules)])
     if fault.outage:

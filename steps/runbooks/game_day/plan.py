@@ -33,6 +33,7 @@ NOT_COMPARED = (
     "max-lost-writes",
     "max-app-downtime-seconds",
     "transaction-seconds",
+    "max-pause-seconds",
     "accept",
     "steady-seconds",
     "settle-seconds",

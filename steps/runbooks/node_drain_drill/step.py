@@ -141,7 +141,7 @@ def drain_preflight(options: DrainPreflightOptions) -> DrainPreflightOutputs:
     text = plan(
         facts, inventory, requested, fault.seconds, hands_over=fault.hands_over, dry_run=dry_run, backups=backups
     )
-    rules = SwitchRules.parse(options.transaction_seconds, options.accept)
+    rules = SwitchRules.of(options)
     if fault.hands_over:
         sessions = " ".join(session_warnings(context, facts.topology, rules))
         text = "\n".join([text, *wrapped(sessions, f"{'sessions':<11}", indent=11)])

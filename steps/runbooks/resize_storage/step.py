@@ -63,6 +63,7 @@ class ResizeStorageOptions(shared.RunOptions):
     dry_run: bool = option_field(shared.dry_run)
     transaction_seconds: int = option_field(switching.transaction_seconds)
     accept: str | None = option_field(switching.accept)
+    max_pause_seconds: int | None = option_field(switching.max_pause_seconds)
 
 
 @dataclass(frozen=True)
@@ -91,7 +92,7 @@ class _ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found])
     growth: Growth | None = None
 
     def switch_rules(self) -> SwitchRules:
-        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
+        return SwitchRules.of(self.options)
 
     def plan(self) -> Plan[_Found]:
         size = plain_size(self.options.storage)

@@ -57,6 +57,7 @@ class RollingRestartOptions(shared.RunOptions):
     dry_run: bool = option_field(shared.dry_run)
     transaction_seconds: int = option_field(switching.transaction_seconds)
     accept: str | None = option_field(switching.accept)
+    max_pause_seconds: int | None = option_field(switching.max_pause_seconds)
 
 
 @dataclass(frozen=True)
@@ -90,7 +91,7 @@ class _RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutput
     _already_stopped: Sequence[str] = ()
 
     def switch_rules(self) -> SwitchRules:
-        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
+        return SwitchRules.of(self.options)
 
     def plan(self) -> Plan[_Found]:
         options, now = self.options, datetime.now(UTC)

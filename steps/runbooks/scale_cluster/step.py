@@ -81,6 +81,7 @@ class ScaleClusterOptions(TargetOptions):
     )
     transaction_seconds: int | None = option_field(switching.optional_transaction_seconds)
     accept: str | None = option_field(switching.accept)
+    max_pause_seconds: int | None = option_field(switching.max_pause_seconds)
 
 
 @dataclass(frozen=True)
@@ -122,7 +123,7 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
         return [cluster_lock.locked_message(self.cluster, lock, self.kube.namespace)]
 
     def switch_rules(self) -> SwitchRules:
-        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
+        return SwitchRules.of(self.options)
 
     def plan(self) -> Plan[_Found]:
         options = self.options

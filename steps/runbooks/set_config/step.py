@@ -58,6 +58,7 @@ class SetConfigOptions(shared.RunOptions):
     dry_run: bool = option_field(shared.dry_run)
     transaction_seconds: int = option_field(switching.transaction_seconds)
     accept: str | None = option_field(switching.accept)
+    max_pause_seconds: int | None = option_field(switching.max_pause_seconds)
 
 
 @dataclass(frozen=True)
@@ -97,7 +98,7 @@ class _SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
         return parse(text) if text.strip() else None
 
     def switch_rules(self) -> SwitchRules:
-        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
+        return SwitchRules.of(self.options)
 
     def plan(self) -> frame.Plan[_Found]:
         requested = self.requested

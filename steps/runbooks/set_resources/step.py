@@ -86,6 +86,7 @@ class SetResourcesOptions(shared.RunOptions):
     )
     transaction_seconds: int = option_field(switching.transaction_seconds)
     accept: str | None = option_field(switching.accept)
+    max_pause_seconds: int | None = option_field(switching.max_pause_seconds)
 
 
 @dataclass(frozen=True)
@@ -119,7 +120,7 @@ class _SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fo
         return RestartOptions(member_seconds=options.member_timeout_seconds, allow_outage=options.allow_outage)
 
     def switch_rules(self) -> SwitchRules:
-        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept)
+        return SwitchRules.of(self.options)
 
     def plan(self) -> Plan[_Found]:
         options = self.options

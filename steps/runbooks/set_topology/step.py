@@ -80,6 +80,7 @@ class SetTopologyOptions(shared.RunOptions):
     )
     dry_run: bool = option_field(shared.dry_run)
     transaction_seconds: int | None = option_field(switching.optional_transaction_seconds)
+    max_pause_seconds: int | None = option_field(switching.max_pause_seconds)
 
 
 @dataclass(frozen=True)
@@ -129,7 +130,7 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         return [cluster_lock.locked_message(self.cluster, lock, self.kube.namespace)] if lock else []
 
     def switch_rules(self) -> SwitchRules:
-        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept, [*ACCEPTABLE, DIVERGENCE])
+        return SwitchRules.of(self.options, [*ACCEPTABLE, DIVERGENCE])
 
     def plan(self) -> Plan[_Found]:
         options, primary = self.options, self.options.primary

@@ -12,7 +12,16 @@ RUNBOOK = Declaration(
     cures=True,
     work_tables=True,
     dry_run=PREFLIGHT,
-    webhook=("cluster", "to", "measure", "transaction-seconds", "timeout-seconds", "dry-run", "off-node"),
+    webhook=(
+        "cluster",
+        "to",
+        "measure",
+        "transaction-seconds",
+        "timeout-seconds",
+        "dry-run",
+        "off-node",
+        "max-pause-seconds",
+    ),
     on_standby=True,
 )
 

@@ -78,6 +78,7 @@ class SwitchPrimaryOptions(shared.RunOptions):
         help="Node that is about to be drained. The primary moves to another node if it is on this one. Otherwise the "
         "run succeeds without a change.",
     )
+    max_pause_seconds: int | None = option_field(switching.max_pause_seconds)
 
 
 @dataclass(frozen=True)
@@ -109,7 +110,7 @@ class _SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, 
     _promoted: Member | None = None
 
     def switch_rules(self) -> SwitchRules:
-        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept, [DIVERGENCE])
+        return SwitchRules.of(self.options, [DIVERGENCE])
 
     def plan(self) -> Plan[_Found]:
         options = self.options

@@ -106,6 +106,7 @@ class CheckUpgradeOptions(shared.RunOptions):
     rehearse: bool = option_field(
         type=click.BOOL, default=True, help="For a new series, first try all definitions on a scratch server."
     )
+    max_pause_seconds: int | None = option_field(switching.max_pause_seconds)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -118,6 +119,7 @@ class UpgradeClusterOptions(shared.RunOptions):
     allow_outage: bool = option_field(shared.allow_restart_outage)
     sync_paused: bool = option_field(sync_option)
     transaction_seconds: int = option_field(switching.transaction_seconds)
+    max_pause_seconds: int | None = option_field(switching.max_pause_seconds)
 
 
 @dataclass(frozen=True)
@@ -155,7 +157,7 @@ def check_upgrade(options: CheckUpgradeOptions) -> CheckUpgradeOutputs:
     plan, snapshot = _preflight(kube, resource, request, options.workflow)
     if plan.path.current.series != request.version.series and not plan.path.refused:
         plan = _with_rehearsal(kube, plan, request, options)
-    review = SwitchReview(SwitchRules.parse(options.transaction_seconds, options.accept, ACCEPTABLE))
+    review = SwitchReview(SwitchRules.of(options, ACCEPTABLE))
     if plan.primary in plan.order and not plan.refusals:
         review = review_switch(snapshot.topology, root_credentials(kube, resource), review.rules)
         plan = replace(plan, refusals=tuple(review.refusals), warnings=(*plan.warnings, *review.warnings))
@@ -220,7 +222,7 @@ class _UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutput
     upgrade: RollingUpgrade | None = None
 
     def switch_rules(self) -> SwitchRules:
-        return SwitchRules.parse(self.options.transaction_seconds, self.options.accept, ACCEPTABLE)
+        return SwitchRules.of(self.options, ACCEPTABLE)
 
     def plan(self) -> frame.Plan[_Found]:
         request = _request(self.kube, self.options, make_backup=False)

@@ -648,6 +648,7 @@ spec:
             {name='transaction-seconds',kind='integer',least=1,most=3600,default='20',spelling='seconds'},
             {name='timeout-seconds',kind='integer',least=5,most=3600,default='60',spelling='seconds'},
             {name='off-node',kind='text',may_be_empty=true,default='',text=t[19]},
+            {name='max-pause-seconds',kind='integer',may_be_empty=true,least=1,most=3600,default='',spelling='seconds'},
             {name='version',kind='text',required=true,spelling='version',text=t[3]},
             {name='make-backup',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
             {name='mode',kind='enum',allowed={'full','objects'},default='full',spelling='choice'},
@@ -675,9 +676,9 @@ spec:
             ['scale-cluster']={r[1],r[72],r[73],r[74],r[19],r[75]},
             ['set-config']={r[1],r[70],r[19]},
             ['set-topology']={r[1],r[76],r[77],r[78],r[79],r[19]},
-            ['switch-primary']={r[1],r[80],r[71],r[81],r[82],r[19],r[83],priority=10},
-            ['upgrade-cluster']={r[1],r[84],r[85],r[71],r[19],r[70]},
-            ['verify-backup']={r[1],r[58],r[86],r[87],r[88],r[89],r[90],r[91],r[2],r[92],r[93],r[94],r[5]}}
+            ['switch-primary']={r[1],r[80],r[71],r[81],r[82],r[19],r[83],r[84],priority=10},
+            ['upgrade-cluster']={r[1],r[85],r[86],r[71],r[19],r[70]},
+            ['verify-backup']={r[1],r[58],r[87],r[88],r[89],r[90],r[91],r[92],r[2],r[93],r[94],r[95],r[5]}}
             return own, function(name) return ({})[name] end
       resources:
         limits:

@@ -115,6 +115,9 @@ spec:
       - name: max-app-downtime-seconds
         description: 'Verdict: application downtime budget. The drill fails if the application at app-url is unavailable for longer than this many seconds, or is still unavailable at the end. If empty, the application does not affect the verdict.'
         value: ''
+      - name: max-pause-seconds
+        description: 'Pause: seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: failover-drill
@@ -238,6 +241,7 @@ spec:
           - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--accept={{inputs.parameters.accept}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--fault={{inputs.parameters.fault}}"
           - "--survivor={{inputs.parameters.survivor}}"
           - "--allow-outage={{inputs.parameters.allow-outage}}"
@@ -390,6 +394,7 @@ spec:
           - name: max-app-downtime-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: fault
           - name: survivor
           - name: allow-outage
@@ -460,6 +465,7 @@ spec:
           - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--accept={{inputs.parameters.accept}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--fault={{inputs.parameters.fault}}"
           - "--survivor={{inputs.parameters.survivor}}"
           - "--allow-outage={{inputs.parameters.allow-outage}}"
@@ -635,6 +641,7 @@ spec:
           - name: max-app-downtime-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: fault
           - name: survivor
           - name: allow-outage
@@ -1292,6 +1299,8 @@ spec:
                   value: '{{workflow.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: fault
                   value: '{{workflow.parameters.fault}}'
                 - name: survivor
@@ -1401,6 +1410,8 @@ spec:
                   value: '{{workflow.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: fault
                   value: '{{workflow.parameters.fault}}'
                 - name: survivor
@@ -1425,6 +1436,7 @@ spec:
           - name: max-app-downtime-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: fault
           - name: survivor
           - name: allow-outage
@@ -1461,6 +1473,8 @@ spec:
                   value: '{{inputs.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: fault
                   value: '{{inputs.parameters.fault}}'
                 - name: survivor
@@ -1650,6 +1664,7 @@ spec:
           - transaction-seconds={{inputs.parameters.transaction-seconds}}
           - accept={{inputs.parameters.accept}}
           - max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}
+          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
         command:
           - step
           - call
@@ -1727,6 +1742,8 @@ spec:
           - name: accept
             value: ''
           - name: max-app-downtime-seconds
+            value: ''
+          - name: max-pause-seconds
             value: ''
       outputs:
         parameters:

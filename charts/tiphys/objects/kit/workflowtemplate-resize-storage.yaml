@@ -49,6 +49,9 @@ spec:
       - name: accept
         description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
         value: ''
+      - name: max-pause-seconds
+        description: Seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: resize-storage-gate
@@ -111,6 +114,7 @@ spec:
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--accept={{inputs.parameters.accept}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -169,6 +173,7 @@ spec:
           - name: dry-run
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -461,6 +466,8 @@ spec:
                   value: '{{workflow.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
             template: resize-storage-gate-resize-storage-run
@@ -490,6 +497,7 @@ spec:
           - name: dry-run
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
       outputs:
         parameters:
@@ -522,6 +530,8 @@ spec:
                   value: '{{inputs.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: resize-storage
@@ -618,6 +628,7 @@ spec:
           - dry-run={{inputs.parameters.dry-run}}
           - transaction-seconds={{inputs.parameters.transaction-seconds}}
           - accept={{inputs.parameters.accept}}
+          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
         command:
           - step
           - call
@@ -665,6 +676,8 @@ spec:
           - name: transaction-seconds
             value: "20"
           - name: accept
+            value: ''
+          - name: max-pause-seconds
             value: ''
       outputs:
         parameters:

@@ -55,6 +55,9 @@ spec:
       - name: accept
         description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
         value: ''
+      - name: max-pause-seconds
+        description: Seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: scale-cluster-gate
@@ -118,6 +121,7 @@ spec:
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--accept={{inputs.parameters.accept}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -177,6 +181,7 @@ spec:
           - name: timeout-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -495,6 +500,8 @@ spec:
                   value: '{{workflow.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
             template: scale-cluster-gate-scale-cluster-run
@@ -525,6 +532,7 @@ spec:
           - name: timeout-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
       outputs:
         parameters:
@@ -561,6 +569,8 @@ spec:
                   value: '{{inputs.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster-gate-scale-cluster-run-slot
@@ -579,6 +589,7 @@ spec:
           - name: timeout-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
       outputs:
         parameters:
@@ -613,6 +624,8 @@ spec:
                   value: '{{inputs.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster
@@ -631,6 +644,7 @@ spec:
           - name: timeout-seconds
           - name: transaction-seconds
           - name: accept
+          - name: max-pause-seconds
           - name: can-ask
       outputs:
         parameters:
@@ -665,6 +679,8 @@ spec:
                   value: '{{inputs.parameters.transaction-seconds}}'
                 - name: accept
                   value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster-gate-scale-cluster-run-lock
@@ -780,6 +796,7 @@ spec:
           - timeout-seconds={{inputs.parameters.timeout-seconds}}
           - transaction-seconds={{inputs.parameters.transaction-seconds}}
           - accept={{inputs.parameters.accept}}
+          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
         command:
           - step
           - call
@@ -830,6 +847,8 @@ spec:
           - name: transaction-seconds
             value: ''
           - name: accept
+            value: ''
+          - name: max-pause-seconds
             value: ''
       outputs:
         parameters:

@@ -52,6 +52,9 @@ spec:
       - name: transaction-seconds
         description: 'Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile. If empty, no session is ended: the run waits, and is then refused.'
         value: ''
+      - name: max-pause-seconds
+        description: Seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: topology
@@ -114,6 +117,7 @@ spec:
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -172,6 +176,7 @@ spec:
           - name: timeout-seconds
           - name: dry-run
           - name: transaction-seconds
+          - name: max-pause-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -494,6 +499,8 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: transaction-seconds
                   value: '{{workflow.parameters.transaction-seconds}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
             template: topology-steps-set-topology-lock
@@ -527,6 +534,7 @@ spec:
           - name: timeout-seconds
           - name: dry-run
           - name: transaction-seconds
+          - name: max-pause-seconds
           - name: can-ask
       outputs:
         parameters:
@@ -565,6 +573,8 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: transaction-seconds
                   value: '{{inputs.parameters.transaction-seconds}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: set-topology
@@ -661,6 +671,7 @@ spec:
           - timeout-seconds={{inputs.parameters.timeout-seconds}}
           - dry-run={{inputs.parameters.dry-run}}
           - transaction-seconds={{inputs.parameters.transaction-seconds}}
+          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
         command:
           - step
           - call
@@ -708,6 +719,8 @@ spec:
           - name: dry-run
             value: "false"
           - name: transaction-seconds
+            value: ''
+          - name: max-pause-seconds
             value: ''
       outputs:
         parameters:

@@ -61,6 +61,9 @@ spec:
       - name: off-node
         description: Node that is about to be drained. The primary moves to another node if it is on this one. Otherwise the run succeeds without a change.
         value: ''
+      - name: max-pause-seconds
+        description: Seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: switch-primary-gate
@@ -155,6 +158,7 @@ spec:
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--accept={{inputs.parameters.accept}}"
           - "--off-node={{inputs.parameters.off-node}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -215,6 +219,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: off-node
+          - name: max-pause-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -523,6 +528,8 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: off-node
                   value: '{{workflow.parameters.off-node}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
             template: switch-primary-gate-switch-primary-run
@@ -554,6 +561,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: off-node
+          - name: max-pause-seconds
           - name: can-ask
       outputs:
         parameters:
@@ -590,6 +598,8 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: off-node
                   value: '{{inputs.parameters.off-node}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: switch-primary
@@ -688,6 +698,7 @@ spec:
           - dry-run={{inputs.parameters.dry-run}}
           - accept={{inputs.parameters.accept}}
           - off-node={{inputs.parameters.off-node}}
+          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
         command:
           - step
           - call
@@ -740,6 +751,8 @@ spec:
           - name: accept
             value: ''
           - name: off-node
+            value: ''
+          - name: max-pause-seconds
             value: ''
       outputs:
         parameters:

@@ -77,6 +77,9 @@ spec:
           - "true"
           - "false"
         value: "true"
+      - name: max-pause-seconds
+        description: 'Pause: seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.'
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: upgrade
@@ -205,6 +208,7 @@ spec:
           - "--sync-paused={{inputs.parameters.sync-paused}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
           - "--rehearse={{inputs.parameters.rehearse}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -368,6 +372,7 @@ spec:
           - name: sync-paused
           - name: transaction-seconds
           - name: rehearse
+          - name: max-pause-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -743,6 +748,7 @@ spec:
           - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--sync-paused={{inputs.parameters.sync-paused}}"
           - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
+          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -904,6 +910,7 @@ spec:
           - name: allow-outage
           - name: sync-paused
           - name: transaction-seconds
+          - name: max-pause-seconds
           - name: can-ask
             value: "false"
       outputs:
@@ -1250,6 +1257,8 @@ spec:
                   value: '{{workflow.parameters.transaction-seconds}}'
                 - name: rehearse
                   value: '{{workflow.parameters.rehearse}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
             template: check-upgrade
@@ -1309,6 +1318,8 @@ spec:
                   value: '{{workflow.parameters.sync-paused}}'
                 - name: transaction-seconds
                   value: '{{workflow.parameters.transaction-seconds}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
             template: upgrade-cluster
             when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true)'
     - name: upgrade-approved
@@ -1491,6 +1502,7 @@ spec:
           - member-timeout-seconds={{inputs.parameters.member-timeout-seconds}}
           - transaction-seconds={{inputs.parameters.transaction-seconds}}
           - rehearse={{inputs.parameters.rehearse}}
+          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
         command:
           - step
           - call
@@ -1547,6 +1559,8 @@ spec:
             value: "20"
           - name: rehearse
             value: "true"
+          - name: max-pause-seconds
+            value: ''
       outputs:
         parameters:
           - name: run

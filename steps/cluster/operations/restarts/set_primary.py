@@ -61,7 +61,7 @@ def move_primary(
     others = {each.pod: each for each in topology.secondaries if each.pod not in (pod, *snapshot.pending.unregistered)}
     members = [requested, *(others[each] for each in alternatives if each in others)]
     candidates = Candidates(members, old_primary, credentials)
-    limit = [] if rules.transaction_seconds is None else [rules.transaction_seconds]
+    limit = [] if rules.transaction_seconds is None else [int(rules.pause_seconds)]
 
     def call(connection: Connection) -> None:
         log("primary-switch-started", cluster=cluster, old=old_primary.pod, new=candidates.chosen.pod)
@@ -77,7 +77,7 @@ def move_primary(
         credentials=credentials,
         rules=rules,
         history=HistoryStore(kube, cluster, rules.workflow),
-        timeout=timeout + sum(limit),
+        timeout=timeout + (rules.transaction_seconds or 0),
         blocks_clients=bool(limit),
         uses_timeout=bool(limit),
     )

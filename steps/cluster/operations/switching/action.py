@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.locks.history import HistoryStore
+from steps.cluster.operations.kill import kill_if_connected
 from steps.cluster.operations.switching.quiet import QuietWait, read_open_work, record_ended
 from steps.cluster.operations.switching.rules import LONG_PAUSE_SECONDS, SwitchRules, is_short
 from steps.cluster.state.activity.model import Owner, Session, describe_sessions
@@ -29,7 +30,7 @@ class GroupAction:
         writers: The members whose sessions could delay the action, or lose their work in it.
         timeout: Seconds to wait for the function.
         blocks_clients: Whether writes stop while the function is running.
-        uses_timeout: Whether the function gets `transaction_seconds`, after which MySQL ends the open transactions.
+        uses_timeout: Whether the function gets `pause_seconds`, after which MySQL ends the open transactions.
         demotes: Whether `writers` become read-only.
     """
 
@@ -84,8 +85,11 @@ class GroupAction:
         try:
             while not wait([result], POLL_SECONDS).done:
                 current = _still_open(watchers, sessions)
-                if now() - started < self.rules.grace_seconds:
+                if now() - started < self.rules.pause_seconds:
                     awaited = current
+                elif self.blocks_clients and self.rules.max_pause_seconds:
+                    ended = self._end_lock_holders(watchers, current)
+                    awaited = [each for each in awaited if each.work not in ended]
                 if now() - started > LONG_PAUSE_SECONDS / 2:
                     # The action continues for a moment after the last of them has committed.
                     delaying = [each for each in current if not is_short(each)] or delaying
@@ -94,7 +98,7 @@ class GroupAction:
                 if now() - started > self.timeout:
                     raise _unfinished(f"{self.timeout:.0f} s have passed", current)
             result.result()
-            if self.uses_timeout and now() - started >= self.rules.grace_seconds:
+            if self.uses_timeout and now() - started >= self.rules.pause_seconds:
                 record_ended([each for each in awaited if each.in_transaction], self.history)
             elif self.demotes:
                 # MySQL does not wait for a transaction under autocommit=0, whose changes can no longer be committed.
@@ -102,6 +106,19 @@ class GroupAction:
                 record_ended([each for each in writing if each.owner is Owner.APPLICATION], self.history)
         finally:
             self._record_pause(now() - started, delaying or awaited)
+
+    def _end_lock_holders(self, watchers: Mapping[str, Connection], sessions: Sequence[Session]) -> set[object]:
+        """End the sessions that keep a member from becoming read-only, and return their `work`."""
+        import mysql.connector
+
+        ended = []
+        for each in sessions:
+            may_end = not each.is_ending and not self.rules.why_spared(each)
+            with suppress(mysql.connector.Error):  # The next reading tries again.
+                if each.delays_read_only and may_end and kill_if_connected(watchers[each.pod], each.id):
+                    ended.append(each)
+        record_ended(ended, self.history)
+        return {each.work for each in ended}
 
     def _record_pause(self, seconds: float, awaited: Sequence[Session]) -> None:
         if not self.blocks_clients or seconds <= LONG_PAUSE_SECONDS:
@@ -118,12 +135,17 @@ def _still_open(watchers: Mapping[str, Connection], earlier: Sequence[Session]) 
     """Return the open work, or nothing if it cannot be read. An error here must not hide the result of the action."""
     import mysql.connector
 
-    # InnoDB's row counts cannot be read while the clients are blocked.
     rows = {each.work: each.rows_modified for each in earlier}
     with suppress(mysql.connector.Error):
-        sessions = read_open_work(watchers)
-        return [replace(each, rows_modified=each.rows_modified or rows.get(each.work, 0)) for each in sessions]
+        return [_with_row_count(each, rows.get(each.work)) for each in read_open_work(watchers)]
     return []
+
+
+def _with_row_count(session: Session, earlier_count: int | None) -> Session:
+    """InnoDB's row counts cannot be read while the clients are blocked."""
+    if session.rows_modified:
+        return session
+    return replace(session, rows_modified=earlier_count or 0, has_row_count=earlier_count is not None)
 
 
 def _unfinished(reason: str, sessions: Sequence[Session]) -> Temporary:

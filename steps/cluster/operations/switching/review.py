@@ -74,6 +74,8 @@ def _warnings(sessions: Sequence[Session], rules: SwitchRules) -> list[str]:
     if sessions:
         pause = "The other clients keep working during that wait, and then pause for about a second."
         if rules.transaction_seconds:
-            pause += f" If long transactions keep overlapping, they pause for up to {rules.transaction_seconds} s."
+            pause += f" If long transactions keep overlapping, they pause for up to {rules.pause_seconds} s."
         warnings.append(pause)
+    if rules.max_pause_seconds:
+        warnings.append(f"A transaction that is still open {rules.pause_seconds} s into the switch is rolled back.")
     return warnings

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass
-from typing import Any
+from dataclasses import dataclass, replace
+from typing import Any, Protocol
 
 import click
 
 from steps.cluster.model.options import accepted_findings, finding_names
 from steps.cluster.state.activity.model import MemberActivity, Owner, Session, describe_sessions
 from steps.core.declare import option
+from steps.core.errors import BadParameters
 
 RUNNING_DDL = "running-ddl"
 LONG_ROLLBACK = "long-rollback"
@@ -45,12 +46,32 @@ optional_transaction_seconds = option(
     default=None,
     help=f"{_SECONDS_HELP} If empty, no session is ended: the run waits, and is then refused.",
 )
+max_pause_seconds = option(
+    "--max-pause-seconds",
+    type=click.IntRange(1, 3600),
+    default=None,
+    help="Seconds for which a switch may block all clients while it waits for open transactions. Those are then "
+    "rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.",
+)
 accept = option(
     "--accept",
     type=finding_names(RUNNING_DDL),
     default=None,
     help=f"Losses to accept if the primary is switched, separated by commas. {LOSSES_HELP}",
 )
+
+
+class SwitchOptions(Protocol):
+    """The options of a step that may move the primary."""
+
+    @property
+    def transaction_seconds(self) -> int | None: ...
+
+    @property
+    def max_pause_seconds(self) -> int | None: ...
+
+    @property
+    def accept(self) -> str | None: ...
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -63,6 +84,7 @@ class SwitchRules:
         workflow: The run in whose history the switch is recorded.
         stop_reason: Polled while waiting. A non-empty result ends the wait.
         on_start: Called when the wait has ended, just before MySQL's function.
+        max_pause_seconds: Time that a session gets once the other clients are blocked, if that is to be shorter.
     """
 
     transaction_seconds: int | None = DEFAULT_TRANSACTION_SECONDS
@@ -71,6 +93,18 @@ class SwitchRules:
     workflow: str = ""
     stop_reason: Callable[[], str] = lambda: ""
     on_start: Callable[[], None] = lambda: None
+    max_pause_seconds: int | None = None
+
+    @classmethod
+    def of(cls, options: SwitchOptions, other_names: Collection[str] = ()) -> SwitchRules:
+        """Return the rules for a step's options. Raise BadParameters if they are invalid."""
+        if options.max_pause_seconds and options.transaction_seconds is None:
+            raise BadParameters(
+                "max-pause-seconds rolls back transactions, which this runbook does only with transaction-seconds. "
+                "Set that too, or omit max-pause-seconds."
+            )
+        rules = cls.parse(options.transaction_seconds, options.accept, other_names)
+        return replace(rules, max_pause_seconds=options.max_pause_seconds)
 
     @classmethod
     def parse(cls, seconds: int | None, accept: str | None, other_names: Collection[str] = ()) -> SwitchRules:
@@ -83,15 +117,22 @@ class SwitchRules:
         """Return the rules from the state of a cluster lock, where a run keeps them for its restarts and rollback."""
         stored = state.get(_LOCK_KEY, {})
         seconds = stored.get("seconds", DEFAULT_TRANSACTION_SECONDS)
-        return cls(transaction_seconds=seconds, accepted=tuple(stored.get("accepted", ())))
+        accepted = tuple(stored.get("accepted", ()))
+        return cls(transaction_seconds=seconds, accepted=accepted, max_pause_seconds=stored.get("maxPause"))
 
     def lock_state(self) -> dict[str, Any]:
-        return {_LOCK_KEY: {"seconds": self.transaction_seconds, "accepted": self.accepted}}
+        pause = {"maxPause": self.max_pause_seconds} if self.max_pause_seconds else {}
+        return {_LOCK_KEY: {"seconds": self.transaction_seconds, "accepted": self.accepted, **pause}}
 
     @property
     def grace_seconds(self) -> float:
         """Time after which a session is ended, or causes a refusal."""
         return self.wait_seconds if self.transaction_seconds is None else self.transaction_seconds
+
+    @property
+    def pause_seconds(self) -> float:
+        """Time for which MySQL may block the other clients while it waits for a session."""
+        return min(self.grace_seconds, self.max_pause_seconds or self.grace_seconds)
 
     @property
     def search_seconds(self) -> float:

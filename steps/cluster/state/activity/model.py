@@ -71,6 +71,7 @@ class Session:
     is_committing: bool = False
     waits_for: str = ""
     blocked_by: frozenset[int] = frozenset()
+    has_row_count: bool = True
 
     @property
     def work(self) -> tuple[str, int, int]:
@@ -92,7 +93,7 @@ class Session:
     def details(self) -> list[str]:
         """The work that the session does, as phrases."""
         details = [f"{self._occupation()} for {format_duration(self.seconds)}"]
-        if self.in_transaction and not self.runs_ddl:
+        if self.in_transaction and self.has_row_count and not self.runs_ddl:
             details.append(f"{counted(self.rows_modified, 'row')} changed")
         if self.statement:
             details.append(self.statement)

@@ -23,7 +23,7 @@ from steps.cluster.operations.switching.action import GroupAction
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.topology import read_topology
 from steps.core.advice import Risk
-from steps.core.errors import Refused, Temporary, TimedOut, VerdictAborted
+from steps.core.errors import BadParameters, Refused, Temporary, TimedOut, VerdictAborted
 from steps.core.threads import start_daemon
 from steps.drills.faults.drain import fault as drain
 from steps.drills.faults.drain.inventory import DrainOptions
@@ -233,6 +233,55 @@ def test_pause_is_blamed_on_a_transaction_that_commits_in_the_end(kube, old, ses
     monkeypatch.setattr(GroupAction, "_watch", lambda *arguments: commit.start() or watch(*arguments))
     summary = one_line(switch("demo-0", measure=True).summary)
     assert f"waited for session {idle.connection_id} of app@" in summary and "rolled back" not in summary
+
+
+def begin_with_the_switch(monkeypatch, connection, *statements):
+    watch = GroupAction._watch
+
+    def begin_and_watch(*arguments):
+        for statement in statements:
+            query(connection, statement)
+        watch(*arguments)
+
+    monkeypatch.setattr(GroupAction, "_watch", begin_and_watch)
+    return f"Ended and rolled back: session {connection.connection_id} of app@"
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize(
+    "statements", [["BEGIN", "UPDATE stock SET n = 9"], ["LOCK TABLES stock WRITE"]], ids=["transaction", "lock"]
+)
+def test_max_pause_ends_and_names_work_that_begins_with_the_switch(kube, group, old, sessions, monkeypatch, statements):
+    late = sessions.hold(old)
+    named = begin_with_the_switch(monkeypatch, late, *statements)
+    summary = one_line(switch("demo-0", transaction_seconds=3600, max_pause_seconds=2).summary)
+    assert named in summary and "0 rows" not in summary
+    assert not late.is_connected() and run(group[0], "SELECT n FROM busy.stock") != [(9,)]
+    assert read_topology(kube, "demo", credentials=ROOT).is_whole
+
+
+@pytest.mark.variation
+def test_max_pause_does_not_shorten_the_wait_before_the_switch(kube, old, sessions, monkeypatch):
+    slow = aged(sessions, old, "BEGIN", "UPDATE stock SET n = 1")
+    assert "open 1 s into the switch" in one_line(switch("demo-0", max_pause_seconds=1, dry_run=True).summary)
+    with while_waiting(monkeypatch, lambda: start_daemon(lambda: [query(slow, "DO SLEEP(3)"), slow.commit()])):
+        switch("demo-0", max_pause_seconds=1)
+    assert run(old, "SELECT n FROM busy.stock") == [(1,)]
+
+
+@pytest.mark.variation
+def test_max_pause_ends_a_table_lock_that_begins_with_a_mode_switch(kube, group, old, sessions, monkeypatch):
+    set_topology.call(**TARGET, mode="multi-primary")
+    with pytest.raises(BadParameters, match="only with transaction-seconds"):
+        set_topology.call(**TARGET, mode="single-primary", max_pause_seconds=1)
+    named = begin_with_the_switch(monkeypatch, sessions.hold(group[0]), "LOCK TABLES stock WRITE")
+    outputs = set_topology.call(**TARGET, mode="single-primary", transaction_seconds=3600, max_pause_seconds=1)
+    assert named in one_line(outputs.summary)
+
+
+def test_restarts_and_rollbacks_get_the_pause_from_the_lock():
+    for limit, seconds in ((None, 20), (1, 1), (30, 20)):
+        assert SwitchRules.of_lock(SwitchRules(max_pause_seconds=limit).lock_state()).pause_seconds == seconds
 
 
 @pytest.mark.variation
