@@ -23,7 +23,8 @@ import click
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from backup import ADDRESS, SCHEMA, make_tables
+from backup import ADDRESS
+from backup_parts.other_tools import SCHEMA
 from restore import s3_environment, s3_server, used
 
 from steps.backups.catalog.listing import finished_backups
@@ -32,6 +33,7 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
+from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.runbooks.backup.step import BackupJob, back_up
 from tests.help.backups.server import alone, lone_server
@@ -68,6 +70,17 @@ def measure(work: Work, server: Server, tables: int) -> dict[str, float]:
     seconds = figures["step_cpu_seconds"] + used([server]) - before
     server.kill()  # Kill the server, because a clean shutdown is slow with this many tables.
     return {"tables": tables, **figures, "cpu_ms_per_table": round(1000 * seconds / tables, 1)}
+
+
+def make_tables(tables: int) -> None:
+    """Create many small tables. They share one tablespace, because the benchmark measures only the per-table cost."""
+    with session(ADDRESS, 3306, ROOT, read_timeout=3600) as connection:
+        query(connection, "SET GLOBAL innodb_file_per_table = OFF")
+        query(connection, f"CREATE SCHEMA {SCHEMA}")
+        for number in range(tables):
+            table = f"{SCHEMA}.t{number}"
+            query(connection, f"CREATE TABLE {table} (id INT PRIMARY KEY, name VARCHAR(50), KEY (name))")
+            query(connection, f"INSERT INTO {table} VALUES (1, 'a'), (2, 'b'), (3, 'c')")
 
 
 @click.command()

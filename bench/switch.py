@@ -1,6 +1,6 @@
 """Measures a switch of the primary on a busy cluster.
 
-Usage: ``python bench/switch.py pause``. It starts its own servers, and prints one JSON line.
+Usage: ``python bench/switch.py pause|busy``. It starts its own servers, and prints one JSON line.
 """
 
 from __future__ import annotations
@@ -26,13 +26,17 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 from steps.clients.mysql.connection import query
 from steps.cluster.operations.restarts.set_primary import move_primary
 from steps.core.threads import start_daemon
+from tests.help.application.history import Period
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import make_cluster
 from tests.help.local.apiserver import ApiServer
 from tests.help.mysql.group import ROOT, THREE, Server, mysql_group
 from tests.help.mysql.sessions import busy_schema
+from tests.help.scenarios.busy_cluster import application_on, wait_for_writes
+from tests.help.scenarios.local_platform import local_platform
 
 WRITE_SECONDS = 0.02
+MOST_ATTEMPTS = 20
 
 
 @click.group()
@@ -89,6 +93,42 @@ def pause(rounds: int, transaction_seconds: int) -> None:
     medians = {case: round(statistics.median(each), 3) for case, each in pauses.items()}
     ratio = round(medians["idle_transaction"] / medians["idle_cluster"], 2)
     click.echo(json.dumps({"pause_seconds": medians, "ratio": ratio}))
+
+
+@main.command()
+@click.option("--switches", default=30, help="Number of switches with max-pause-seconds=1.")
+@click.option("--default-switches", default=10, help="Number of switches without it.")
+def busy(switches: int, default_switches: int) -> None:
+    """Run switch-primary beside the test application, and measure its time without writes through a Router."""
+    sides = {"bounded": (switches, {"max_pause_seconds": 1}), "default": (default_switches, {})}
+    pauses = defaultdict(list)
+    with local_platform() as platform:
+        platform.succeeds("deploy-cluster", cluster="shop", servers=3, routers=1)
+        with application_on(platform, "shop") as application:
+
+            def switch(**parameters: int) -> float:
+                # A run is refused while the application's DDL waits on the primary or on both secondaries.
+                for _ in range(MOST_ATTEMPTS):
+                    began = time.monotonic()
+                    name = platform.submit("switch-primary", cluster="shop", measure=False, **parameters)
+                    run = platform.ended(name, 600)
+                    wait_for_writes(application, 30)
+                    if run.phase == "Succeeded":
+                        return application.history.downtime(Period(began, time.monotonic()))
+                raise click.ClickException(platform.logs(run))
+
+            for side, (count, parameters) in sides.items():
+                for _ in range(count):
+                    pauses[side].append(round(switch(**parameters), 2))
+                    click.echo(f"{side}: {pauses[side][-1]} s", err=True)
+    click.echo(
+        json.dumps(
+            {
+                side: {"count": len(each), "median": statistics.median(each), "max": max(each)}
+                for side, each in pauses.items()
+            }
+        )
+    )
 
 
 if __name__ == "__main__":
