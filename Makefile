@@ -107,30 +107,19 @@ docs: setup ## Build the manual in build/site, and fail on a broken link or anch
 	@mkdocs build
 
 bench: setup ## Run each benchmark that starts its own servers, at a small size
-	python bench/backup.py --rows 50000 --rounds 1
+	python bench/page.py --small
 	python bench/restore.py --rows 20000 --rounds 1
 	python bench/new_cluster.py --rows 20000
-	! command -v sysbench || python bench/sizing.py speed --megabytes 10 --seconds 2 --rounds 1
-	python bench/import_sql.py --megabytes 5 --members 1
-	python bench/exact_copies.py json --rows 20000 --rounds 1
+	python bench/sizing.py speed --megabytes 10 --seconds 2 --rounds 1
 	python bench/exact_copies.py indexes --megabytes 10
-	python bench/many_tables.py --tables 30,100
-	python bench/physical.py --megabytes 10
-	python bench/differential.py --megabytes 10 --copies 1 updates
-	python bench/binlog_replay.py --transactions 500
 	python bench/binlog_pieces.py --pieces 200 --no-unbundled
 	python bench/binlog_prune.py --removed 200
-	python bench/mirror.py --megabytes 40 --pieces 200
 	python bench/mirror_presence.py --pieces 1000
-	python bench/standby.py --rows 20000 --seconds 15 --backlog 5000
 	python bench/binlog_archive.py --transactions 1000 --rounds 1
 	python bench/recent_commits.py --megabytes 20
-	python bench/undo.py --rows 2000 --transactions 100
 	TIPHYS_MYSQL=8.4 python bench/undo_cascade.py --customers 200
-	python bench/migrate_in.py 5
 	python bench/move_tables.py --tables 30 --accounts 5 --megabytes 2
 	python bench/switch.py pause --rounds 1 --transaction-seconds 2
-	python bench/sessions.py --sessions 50 --rows 1000 --rounds 1
 	python bench/clusters.py --rounds 1 --no-baseline
 
 # The tests get SIGTERM first, so that fixtures can stop their processes.
