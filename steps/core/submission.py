@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from urllib.parse import quote, urlencode
 
 import click
@@ -40,6 +41,13 @@ def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: o
     return Advice(reason=reason, risk=risk, runbook=runbook, parameters=values)
 
 
+def ui_address(setting: str) -> str:
+    """Return the value of `argo-ui-url` without a trailing slash, and with https if it starts with a host."""
+    address = setting.strip().rstrip("/")
+    starts_with_host = re.fullmatch(r"([\w.-]+|\[.+\])(:\d+)?(/.*)?", address)
+    return f"https://{address}" if starts_with_host else address
+
+
 def form_url(advice: Advice, ui: str, namespace: str) -> str:
     """Return the address of the prefilled form in the Argo UI, or an empty string. It is a dry run if there is one."""
     from steps.core.registry import steps_of
@@ -59,7 +67,7 @@ def form_link(advice: Advice, namespace: str) -> str:
     """Return a report's paragraph with the link to the prefilled form, or an empty string."""
     from markupsafe import Markup
 
-    url = form_url(advice, os.environ.get(UI_VARIABLE, "").strip(), namespace)
+    url = form_url(advice, ui_address(os.environ.get(UI_VARIABLE, "")), namespace)
     # Argo shows a report in a sandboxed frame, in which its own pages do not load and `target` has no effect.
     link = Markup('<p><a href="{}">Form of {} in the Argo UI</a> (open it in a new tab)</p>')
     return link.format(url, advice.runbook) if url else ""

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from steps.clients.kube.api import Object
 from steps.cluster.model.client import Kube
 from steps.cluster.model.policy.settings import SETTINGS
+from steps.core.submission import ui_address
 
 NOTIFY_SECRET = "tiphys-notify"
 URLS_KEY, HEARTBEAT_KEY = "urls", "heartbeat-url"
@@ -84,14 +85,13 @@ def parse(secret: Object | None, values: dict[str, str], name: str = NOTIFY_SECR
     destinations: dict[str, Destination] = {}
     for number, url in _lines(secret, URLS_KEY):
         destinations.setdefault(url, Destination(number, hmac.new(salt, url.encode(), "sha256").hexdigest()[:12], url))
-    ui = values.get(UI_SETTING, "").strip().rstrip("/")
     successes = re.findall(r"[a-z0-9.-]+", values.get(SUCCESSES_SETTING, "").lower())
     return Settings(
         name,
         created=str(secret["metadata"].get("creationTimestamp", "")),
         destinations=tuple(destinations.values()),
         heartbeat=next((url for _, url in _lines(secret, HEARTBEAT_KEY)), ""),
-        ui=f"https://{ui}" if ui and "://" not in ui else ui,
+        ui=ui_address(values.get(UI_SETTING, "")),
         successes=frozenset("on" if word in ("true", "yes", "all") else word for word in successes),
         network=Network(
             _text(secret, CA_KEY).strip(),

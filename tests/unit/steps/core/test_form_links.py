@@ -23,6 +23,7 @@ def test_link_is_a_dry_run_and_keeps_the_values(given):
     "ui, advice, is_linked",
     [
         (UI, check_cluster("a"), True),
+        (" argo.example.com:2746/ ", check_cluster("a"), True),
         (UI, manual("Wait.", ""), False),
         ("", check_cluster("a"), False),
         ("javascript:", check_cluster("a"), False),
