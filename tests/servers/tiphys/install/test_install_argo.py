@@ -9,7 +9,9 @@ import pytest
 import yaml
 
 from steps.clients.kube.workflows import INSTANCE_LABEL
+from steps.cluster.model.policy.mirror import MIRROR_ANNOTATION
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.standby_role import ANNOTATION as ROLE_ANNOTATION
 from tests.help import PROJECT
 from tests.help.local.apiserver import needs_kubectl
 from tests.help.tiphys.controller_objects import MERGE, deployment, put
@@ -95,6 +97,17 @@ def test_archivers_count_against_the_limit_in_the_namespace_label(kube, controll
     kube.delete(cluster)
     assert finding.level == "error" and "archivers use 1 of them" in finding.text
     assert finding.fix[0].endswith("parallelism-limit=7 --field-manager=tiphys-admin")
+
+
+def test_mirrors_and_followers_count_against_the_limit(kube, controller):
+    controller({"namespaceParallelism": "3"})
+    cluster = kube.apply(new_cluster("shop", ClusterRequest(1, 0)))
+    role = json.dumps({"uid": cluster["metadata"]["uid"], "phase": "standby"})
+    patch = {"metadata": {"annotations": {ROLE_ANNOTATION: role, MIRROR_ANNOTATION: "to=second"}}}
+    kube.call("PATCH", kube.path_of(cluster), patch, content_type=MERGE)
+    (finding,) = check(kube)
+    kube.delete(cluster)
+    assert finding.level == "error" and "use 2 of them" in finding.text
 
 
 def test_the_controller_with_the_same_instance_id_is_checked(kube, controller):

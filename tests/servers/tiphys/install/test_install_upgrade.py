@@ -117,12 +117,13 @@ def test_artifact_repository_follows_the_encryption_settings(kube: Kube) -> None
 
     install("-n team-a --kit --s3-bucket reports --s3-keys none")
     plain = s3()
-    edit(settings, {"s3-server-side-encryption": "aws:kms", "s3-kms-key-id": "alias/db"})
+    edit(settings, {"s3-server-side-encryption": "aws:kms", "s3-kms-key-id": "alias/db", "s3-path-style": "Off"})
     install("-n team-a")
-    assert s3() == plain | {"encryptionOptions": {"enableEncryption": True, "kmsKeyId": "alias/db"}}
+    encryption = {"enableEncryption": True, "kmsKeyId": "alias/db"}
+    assert s3() == plain | {"encryptionOptions": encryption, "addressingStyle": "virtual-hosted"}
     assert "No change" in install("-n team-a --s3-bucket reports --s3-keys none")
 
-    edit(settings, {"s3-server-side-encryption": "none", "s3-kms-key-id": ""})
+    edit(settings, {"s3-server-side-encryption": "none", "s3-kms-key-id": "", "s3-path-style": "auto"})
     edit(repository, {"default": "gcs: {bucket: mine}"})
     install("-n team-a")
     assert live(kube, repository)["data"] == {"default": "gcs: {bucket: mine}"}
