@@ -67,7 +67,8 @@ def add_locks(runbook: Declaration, spec: WorkflowSpec) -> None:
     if run_mutex and entry and _asks_for_approval(templates, entry):
         # The mutex of a workflow cannot be released before it ends, so each part beside an approval takes it itself.
         for parent, call in _beside_approvals(templates, entry):
-            is_check = _is_check(templates[str(call.template)])
+            is_main_step = call.template == runbook.name
+            is_check = not is_main_step and _is_check(templates[str(call.template)])
             part = _wrap(parent, call, "run", run_mutex)
             templates[str(part.name)] = part
             if not is_check:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from datetime import timedelta
+from functools import partial
 from pkgutil import resolve_name
 from typing import Any
 
@@ -18,6 +19,7 @@ from tests.help import PROJECT
 from tests.help.local.engine_simulation import STORED_SPEC, End, Play, World
 from tests.help.workflows.rendered_templates import manifests
 from tiphys.merge_patch import merge
+from workflows import rolling_restart
 
 MANIFESTS = manifests("WorkflowTemplate")
 SETTINGS = yaml.safe_load((PROJECT / "manifests/base/settings.yaml").read_text())["data"]
@@ -131,6 +133,14 @@ def test_manifests_behave_as_the_declarations_predict(first: str) -> None:
         assert Run(world, second, cluster="b").works, f"{second} on another cluster"
         world.locks.holders = {key: set(names) for key, names in holders.items()}
         world.locks.waiters.clear()
+
+
+def test_main_step_keeps_its_locks_if_it_has_a_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    def with_locks(manifest: dict[str, Any]) -> list[str]:
+        return [each["name"] for each in manifest["spec"]["templates"] if "synchronization" in each]
+
+    monkeypatch.setattr(rolling_restart, "container", partial(rolling_restart.container, timeout="1h"))
+    assert with_locks(rolling_restart.build().to_dict()) == with_locks(MANIFESTS["rolling-restart"])
 
 
 def test_safety_rules_hold_for_every_pair() -> None:
