@@ -213,11 +213,12 @@ class Reader:
         self.work.cut()
 
     def _rows(self, source: TableSource, keys: KeyRange, counted_rows: int | None) -> Iterator[Block]:
-        limit = ""
         if counted_rows:
             # The server compares every row with an upper bound several times, which is slow for a text key.
-            keys, limit = replace(keys, high=()), f" LIMIT {counted_rows}"
-        for block in read_rows(self.connection, source, keys, limit):
+            blocks = read_rows(self.connection, source, replace(keys, high=()), f" LIMIT {counted_rows}")
+        else:
+            blocks = read_rows(self.connection, source, keys)
+        for block in blocks:
             if self.work.stopped:
                 raise ReaderStopped("Another connection of this backup failed.")
             self.pace(len(block.data))

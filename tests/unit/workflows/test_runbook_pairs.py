@@ -261,7 +261,7 @@ def test_webhook_parameters_are_the_released_ones() -> None:
     size = ["cpu", "memory", "storage-class", "profile"]
     expected["restore"] += ["dry-run", *size]
     expected["deploy-cluster"] += [*size, "dry-run"]
-    expected["switch-primary"].append("off-node")
+    expected["switch-primary"] += ["off-node", "max-pause-seconds"]
     for drill in ("failover-drill", "node-drain-drill"):
         expected[drill].append("max-app-downtime-seconds")
     assert {each.name: [parameter.name for parameter in each.parameters] for each in triggerable()} == expected

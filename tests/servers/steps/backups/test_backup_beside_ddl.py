@@ -103,8 +103,8 @@ class Backup:
         self._paused, self._resumed = threading.Semaphore(0), threading.Semaphore(0)
         read_rows = workers.read_rows
 
-        def pausing(connection, source, keys):
-            for number, block in enumerate(read_rows(connection, source, keys)):
+        def pausing(connection, source, *selection):
+            for number, block in enumerate(read_rows(connection, source, *selection)):
                 if source.table == "big" and number == 0:
                     self.attempts += 1
                     self._paused.release()
