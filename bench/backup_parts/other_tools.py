@@ -27,7 +27,7 @@ unique_checks=0
 foreign_key_checks=0
 sql_log_bin=1
 """
-"""What mydumper 1.0 recommends for MySQL 8, but with binary logging, and with the EXPLAIN format that it can read."""
+"""The recommended settings of mydumper 1.0, with binary logging and the EXPLAIN format that it can read."""
 
 
 class Tool(NamedTuple):
