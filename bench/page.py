@@ -23,10 +23,10 @@ from typing import Any
 import click
 import jinja2
 
-PROJECT = Path(__file__).parents[1]
-sys.path.insert(0, str(PROJECT))
+sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from tiphys.local.mysql import packages  # noqa: E402
+from tests.help import PROJECT
+from tiphys.local.mysql import packages
 
 README_FIGURES = re.compile(r"(?<=\n## Figures\n\n).*?(?=\n\n## )", re.DOTALL)
 

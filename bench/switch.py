@@ -108,11 +108,13 @@ def busy(switches: int, default_switches: int) -> None:
 
             def switch(**parameters: int) -> float:
                 # A run is refused while the application's DDL waits on the primary or on both secondaries.
+                # A pause during such an attempt counts too.
+                began = time.monotonic()
                 for _ in range(MOST_ATTEMPTS):
-                    began = time.monotonic()
                     name = platform.submit("switch-primary", cluster="shop", measure=False, **parameters)
                     run = platform.ended(name, 600)
                     wait_for_writes(application, 30)
+                    click.echo(f"{run.phase}: {run.outputs.get('summary')}", err=True)
                     if run.phase == "Succeeded":
                         return application.history.downtime(Period(began, time.monotonic()))
                 raise click.ClickException(platform.logs(run))
