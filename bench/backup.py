@@ -105,7 +105,7 @@ def measure_growth(bucket: Bucket, shape: str, scale: float, rounds: int) -> dic
 @click.option(
     "--baseline",
     type=click.Path(exists=True, file_okay=False, resolve_path=True, path_type=Path),
-    help="The checkout of another commit, which also takes part.",
+    help="The checkout of another commit of 0.7.0 or later, which also takes part.",
 )
 def main(
     shapes: tuple[str, ...], scale: float, rounds: int, load_rounds: int, growth: bool, baseline: Path | None

@@ -1,6 +1,6 @@
 """One dump or load by Tiphys, in a process of its own. It is timed after the imports, and prints one JSON line.
 
-Usage: ``python own_run.py ADDRESS SCHEMA [BACKUP_TO_LOAD]``. It also runs in the checkout of an earlier version.
+Usage: ``python own_run.py ADDRESS SCHEMA [BACKUP_TO_LOAD]``. It also runs in another checkout of 0.7.0 or later.
 """
 
 from __future__ import annotations
