@@ -50,7 +50,7 @@ spec:
           - name: cluster
       serviceAccountName: migrations
       container:
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         env:
           - name: ROUTER
             value: $({{=upper(replace(inputs.parameters.cluster, '-', '_'))}}_SERVICE_HOST)
@@ -79,7 +79,7 @@ spec:
     - name: remove-copy
       serviceAccountName: tiphys-verifications
       container:
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         args: ["{{workflow.namespace}}", *copy]
         command:
           - python

@@ -190,7 +190,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -330,7 +330,7 @@ spec:
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: create-standby
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"
@@ -469,7 +469,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -609,7 +609,7 @@ spec:
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: create-standby
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"
@@ -794,7 +794,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -936,7 +936,7 @@ spec:
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: create-standby
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "4"
@@ -1041,7 +1041,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -1183,7 +1183,7 @@ spec:
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: create-standby
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"
@@ -1287,7 +1287,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -1310,7 +1310,7 @@ spec:
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: create-standby
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"
@@ -1484,7 +1484,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -1624,7 +1624,7 @@ spec:
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: create-standby
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "4"
@@ -2113,7 +2113,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -2253,7 +2253,7 @@ spec:
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: create-standby
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"
@@ -2362,7 +2362,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -2373,7 +2373,7 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
           - name: TIPHYS_RUNBOOK
             value: create-standby
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"
@@ -2676,7 +2676,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -2687,7 +2687,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: create-standby
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"
@@ -2768,14 +2768,14 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"

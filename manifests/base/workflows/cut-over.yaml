@@ -107,7 +107,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -118,7 +118,7 @@ spec:
             value: cluster-{cluster}
           - name: TIPHYS_RUNBOOK
             value: cut-over
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "4"
@@ -231,7 +231,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -362,7 +362,7 @@ spec:
             value: cluster-{cluster}
           - name: TIPHYS_RUNBOOK
             value: cut-over
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "4"
@@ -470,7 +470,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -481,7 +481,7 @@ spec:
             value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
           - name: TIPHYS_RUNBOOK
             value: cut-over
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"
@@ -648,14 +648,14 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"
@@ -817,7 +817,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -828,7 +828,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: cut-over
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"
@@ -891,14 +891,14 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"

@@ -61,7 +61,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -70,7 +70,7 @@ spec:
                 optional: true
           - name: TIPHYS_RUNBOOK
             value: dispatch-alerts
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"
@@ -155,7 +155,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -166,7 +166,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: dispatch-alerts
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"

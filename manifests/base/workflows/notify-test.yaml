@@ -45,7 +45,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -54,7 +54,7 @@ spec:
                 optional: true
           - name: TIPHYS_RUNBOOK
             value: notify-test
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"

@@ -148,7 +148,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -259,7 +259,7 @@ spec:
                 optional: true
           - name: TIPHYS_RUNBOOK
             value: schedule-binlogs-once
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"
@@ -392,7 +392,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.7.0"
+            value: "0.8.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -403,7 +403,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: schedule-binlogs-once
-        image: ghcr.io/tiphys/step:0.7.0
+        image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
             cpu: "1"
