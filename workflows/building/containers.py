@@ -16,6 +16,7 @@ from hera.workflows.models import (
     EnvVar,
     EnvVarSource,
     IntOrString,
+    ObjectFieldSelector,
     ResourceRequirements,
     RetryStrategy,
     SecretKeySelector,
@@ -29,7 +30,7 @@ from steps.backups.physical.seeding import access
 from steps.clients.kube import installation
 from steps.clients.mysql.tls import SETTING, VARIABLE
 from steps.clients.s3 import settings as s3_settings
-from steps.core import template_version
+from steps.core import own_pod, template_version
 from steps.core.declare import INPUTS, StepCommand
 from steps.core.optional_reports import VARIABLE as OPTIONAL_REPORTS
 from steps.core.outputs import OUTPUTS, UNCHANGED
@@ -111,6 +112,7 @@ def container(
         EnvVar(name="TIPHYS_WORKFLOW", value="{{workflow.name}}"),
         EnvVar(name=template_version.VARIABLE, value=_VERSION),
         _variable(VARIABLE, s3_settings.CONFIG_MAP, SETTING),
+        *(_metadata_variable(variable, field) for field, variable in own_pod.VARIABLES.items()),
     ]
     if s3:
         environment += [
@@ -169,6 +171,12 @@ def _variable(name: str, origin: str, key: str, *, needed: bool = False) -> EnvV
         return EnvVar(name=name, value_from=EnvVarSource(config_map_key_ref=selector))
     secret = SecretKeySelector(name=origin, key=key, optional=optional)
     return EnvVar(name=name, value_from=EnvVarSource(secret_key_ref=secret))
+
+
+def _metadata_variable(name: str, field: str) -> EnvVar:
+    """Return an environment variable with a field of the pod's metadata."""
+    selector = ObjectFieldSelector(field_path=f"metadata.{field}")
+    return EnvVar(name=name, value_from=EnvVarSource(field_ref=selector))
 
 
 def artifact_name(file: str) -> str:
