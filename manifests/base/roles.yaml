@@ -12,6 +12,10 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["workflowtaskresults"]
     verbs: ["create", "patch"]
+  # A step reads its own pod, and exits if it has been replaced.
+  - apiGroups: [""]
+    resources: ["pods"]
+    verbs: ["get"]
 ---
 # Permissions that runbook steps need to manage MySQL clusters.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -441,6 +445,10 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["workflows"]
     verbs: ["get", "list", "create", "delete"]
+  # schedule-binlogs and repair-cluster delete the pods of steps on lost nodes.
+  - apiGroups: [""]
+    resources: ["pods"]
+    verbs: ["list", "delete"]
   # schedule-binlogs labels its own CronWorkflow as idle while no cluster needs it.
   - apiGroups: ["argoproj.io"]
     resources: ["cronworkflows"]

@@ -42,6 +42,7 @@ from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log, set_step
 from steps.core.optional_reports import discard_unstorable_reports, without_report_command, without_reports
 from steps.core.outputs import printable_outputs, report_unchanged, reporting_unchanged, write_next, write_outputs
+from steps.core.own_pod import own_pod
 from steps.core.parameters import (
     CLUSTER_NAME,
     NAMESPACE_NAME,
@@ -76,6 +77,7 @@ ON_STANDBY = "TIPHYS_ON_STANDBY"
 """Environment variable that passes a custom runbook's `on_standby` to its steps."""
 _STANDBY_CHECK = "steps.cluster.model.standby_role:refuse_standby"
 _FOLLOW_UP = "steps.orchestration.diagnosis.follow_up:follow_up"
+_HEARTBEAT = "steps.clients.kube.heartbeat:heartbeat"
 
 
 def parameter(help: str, *, is_global: bool = False, default: Any = dataclasses.MISSING) -> Any:
@@ -243,7 +245,8 @@ def step(name: str, role: Role | None = None) -> Callable[[Callable[..., Any]], 
     def declare(function: Callable[..., Any]) -> StepCommand:
         @functools.wraps(function)
         def run(**values: Any) -> None:
-            _run(command, values)
+            with _heartbeat():
+                _run(command, values)
 
         options = _options_type(function)
         for each in reversed(dataclasses.fields(options)) if options else ():
@@ -258,6 +261,11 @@ def step(name: str, role: Role | None = None) -> Callable[[Callable[..., Any]], 
         return command
 
     return declare
+
+
+def _heartbeat() -> contextlib.AbstractContextManager[None]:
+    pod = own_pod()
+    return resolve_name(_HEARTBEAT)(pod) if pod else contextlib.nullcontext()
 
 
 def _run(command: StepCommand, values: dict[str, Any]) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import time
 from threading import Lock
 
+from steps.core.activity import working
+
 
 class RateLimiter:
     """A rate limiter that serves callers in order of arrival.
@@ -22,7 +24,8 @@ class RateLimiter:
     def acquire(self, amount: int) -> None:
         """Charge `amount` bytes against the rate limit, and sleep for as long as the limit requires."""
         if self.rate and (wait := self.reserve(amount, time.monotonic())) > 0:
-            time.sleep(wait)
+            with working():
+                time.sleep(wait)
 
     def reserve(self, amount: int, now: float) -> float:
         """Charge `amount` bytes against the rate limit at time `now`, and return the number of seconds to wait."""

@@ -13,6 +13,8 @@ from urllib.parse import urlencode
 from steps.clients.kube.bodies import access_review, decode_secret, delete_options, eviction, without_empty
 from steps.clients.kube.connection import Connection, NoAnswer, read_body
 from steps.clients.kube.errors import NotFound, Unreachable, error_for_status
+from steps.core import fence
+from steps.core.activity import working
 from steps.core.errors import BadParameters, Temporary
 
 Object = dict[str, Any]
@@ -224,6 +226,7 @@ class KubeApi:
         query += [("stdin", "true")] if stdin else []
         url = f"{self._connection.host}{self.path('pods', pod, 'exec')}?{urlencode(query)}"
         action = f"exec {command[0]!r} in container {container} of pod {pod}"
+        fence.before_request()
         try:
             websocket: Any = ws_client  # The official Kubernetes client has no type hints for this module.
             url = websocket.get_websocket_url(url)
@@ -239,7 +242,8 @@ class KubeApi:
         try:
             if stdin:
                 stream.write_stdin(stdin)
-            stream.run_forever(timeout=timeout)
+            with working():
+                stream.run_forever(timeout=timeout)
             if stream.is_open():
                 raise Temporary(
                     f"{action} timed out after {timeout:.0f} s. The command was not stopped and may still be running."
@@ -280,9 +284,12 @@ class KubeApi:
 
     def _answer(self, method: str, path: str, action: str, **request: Any) -> bytes:
         """Return the body of a successful response. `request` has the options of `Connection.request`."""
+        if method != "GET":
+            fence.before_request()
         try:
-            response = self._connection.request(method, path, **request)
-            data = read_body(response)
+            with working():
+                response = self._connection.request(method, path, **request)
+                data = read_body(response)
         except NoAnswer as error:
             raise Unreachable(
                 f"Cannot {action}: the API server at {self._connection.host} is not responding: {error}. Check that "

@@ -10,9 +10,10 @@ from __future__ import annotations
 import functools
 import socket
 import ssl
+import sys
 from collections import deque
 from collections.abc import Callable, Generator, Iterator
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from typing import Any, Protocol
 
 from mysql.connector import DatabaseError, InterfaceError, OperationalError, ProgrammingError, cursor, errorcode
@@ -26,6 +27,8 @@ from mysql.connector.types import MySQLScriptPartition
 
 from steps.clients.mysql.password_exchange import CachingSha2Plugin
 from steps.clients.mysql.tls import NOT_VERIFIED, SETTING, Trust, host_names, verifying_context
+from steps.core import fence
+from steps.core.activity import working
 from steps.core.log import log
 
 
@@ -117,6 +120,15 @@ def _log_once(message: str) -> None:
     log("certificate-rejected", message=message)
 
 
+def _keep_alive(sock: socket.socket) -> None:
+    """Make a read fail two minutes after the server's node is lost, even if the statement may take hours."""
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    if sys.platform == "linux":
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 60)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 10)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 6)
+
+
 def _receive_available(sock: socket.socket, buffer: memoryview) -> int:
     """Wait for data, and read all that has arrived and fits. With TLS, one read returns at most a record of 16 KiB."""
     count = sock.recv_into(buffer)
@@ -150,6 +162,7 @@ class Connection(MySQLConnection):
     """
 
     local_data: Readable | None = None
+    _last_request = fence.NEW_CONNECTION
 
     def __init__(self, *, trust: Trust | None = None, is_router: bool = False, **options: Any) -> None:
         self._trust, self._is_router = trust, is_router
@@ -183,11 +196,18 @@ class Connection(MySQLConnection):
         assert self._socket is not None and self._socket.sock is not None
         # Without this, the end of a statement that spans several TLS records waits 40 ms for an acknowledgement.
         self._socket.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        _keep_alive(self._socket.sock)
         super()._do_handshake()
         if isinstance(self._socket, _VerifyingSocket) and (
             self._ssl_disabled or not self._client_flags & ClientFlag.SSL
         ):
             raise self._socket.rejection("would be reached without TLS")
+
+    def _send_cmd(self, command: int, *arguments: Any, **options: Any) -> Any:
+        """Send a command unless the step has been replaced, and wait for the start of the response."""
+        self._last_request = fence.before_request(self._last_request)
+        with nullcontext() if command == ServerCmd.PING else working():
+            return super()._send_cmd(command, *arguments, **options)
 
     def forbid_multiple_statements(self) -> None:
         """Make the server reject a query that contains a second statement. The driver allows that by default."""
@@ -214,7 +234,8 @@ class Connection(MySQLConnection):
             self._shut_down_socket()
             raise DatabaseError(f"The server requested the file {filename!r}, which the client did not offer")
         try:
-            return self._handle_ok(self._send_data(data, True, read_timeout, write_timeout))
+            with working():
+                return self._handle_ok(self._send_data(data, True, read_timeout, write_timeout))
         except MySQLError:
             raise
         except BaseException:
@@ -235,7 +256,9 @@ class Connection(MySQLConnection):
         sock.settimeout(float(self._read_timeout) if self._read_timeout else None)
         while True:
             try:
-                count = _receive_available(sock, next_buffer())
+                buffer = next_buffer()
+                with working():
+                    count = _receive_available(sock, buffer)
             except OSError as error:
                 raise OperationalError(errno=2013, values=(address, str(error))) from error
             if not count:

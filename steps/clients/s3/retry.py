@@ -11,6 +11,7 @@ from http import HTTPStatus
 from typing import Any, TypeVar
 
 from steps.clients.s3.time_limits import time_limits
+from steps.core.activity import working
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 
@@ -200,7 +201,7 @@ def with_retries(action: str, bucket: str, act: Callable[[], _T]) -> _T:
     deadline = time.monotonic() + time_limits().retries
     for attempt, wait in enumerate((*BACKOFF_SECONDS, None), 1):
         try:
-            with translate_errors(action, bucket):
+            with translate_errors(action, bucket), working():
                 return act()
         except StorageFull:
             raise

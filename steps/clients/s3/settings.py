@@ -161,6 +161,8 @@ class Settings:
         from botocore.config import Config
         from botocore.exceptions import NoRegionError, ProfileNotFound
 
+        from steps.clients.s3.fenced_connections import fence_connections
+
         path_style = bool(self.endpoint) if self.path_style is None else self.path_style
         style = "path" if path_style else "auto" if self.path_style is None else "virtual"
         timeout = min(self.timeout, time_limits().response)
@@ -188,7 +190,7 @@ class Settings:
                 session = boto3.session.Session(
                     profile_name=self.profile, region_name=self.region, botocore_session=core
                 )
-                return session.client(
+                client = session.client(
                     "s3",
                     endpoint_url=self.endpoint,
                     aws_access_key_id=self.access_key,
@@ -208,6 +210,8 @@ class Settings:
                 "No S3 region is configured. Set `region` in the Secret tiphys-s3 (us-east-1 works for most servers "
                 "other than AWS)."
             ) from error
+        fence_connections(client)
+        return client
 
 
 def check_key_names(secret: str, values: Mapping[str, str]) -> None:
