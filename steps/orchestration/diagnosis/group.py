@@ -109,6 +109,8 @@ def outsider_advice(survey: Survey, plan: Plan, resources: Resources, namespace:
             first = _wait_or_bring_back(survey, [each.pod], resources, namespace)
             if each.pod not in resources.absent or resources.unexplained:
                 return first
+            if each.pod in resources.lost_nodes:
+                return first  # A rebuild could not delete the pod.
             return [*first, rebuild_advice(survey.cluster, replace(each, reason=resources.absent[each.pod]))]
         if status.channels or status.peers:
             return [then_check("Remove that cause", reason, survey.cluster, namespace)]
@@ -145,4 +147,9 @@ def _wait_or_bring_back(survey: Survey, pods: list[str], resources: Resources, n
         return [wait_then_check(f"Wait up to {OVERDUE_MINUTES} minutes for it", reason, survey.cluster, namespace)]
     reasons = [resources.absent[pod] for pod in pods if pod not in resources.damaged]
     action = "Remove that cause without deleting a volume"
+    if nodes := sorted({node for pod, node in resources.lost_nodes.items() if pod in pods}):
+        action = (
+            f"Bring back the node {join_names(nodes)}. If that is impossible, power off its machine and then delete "
+            "its Node object. Do not delete a server's pod by force"
+        )
     return [then_check(action, f"{'; '.join(reasons)}.", survey.cluster, namespace)] if reasons else []

@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
+from steps.clients.kube.lost_nodes import is_on_lost_node, node_of
 from steps.clients.kube.pods import has_condition, name_of
 from steps.clients.kube.quantities import amount
 from steps.clients.mysql.connection import Credentials
@@ -21,7 +22,7 @@ from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.repair.pods import CONTAINER
 from steps.cluster.operations.repair.state import Survey
-from steps.cluster.state.facts.outage import DAMAGED, DISK_FULL, is_on_lost_node, why_absent
+from steps.cluster.state.facts.outage import DAMAGED, DISK_FULL, why_absent
 from steps.cluster.state.facts.read_volumes import read_volumes
 from steps.cluster.state.facts.values import Server, Volume
 from steps.core.advice import Advice, Risk, check_cluster
@@ -52,6 +53,7 @@ class Resources:
         conflicting: The servers that shut down whenever they join, because they cannot apply a transaction.
         deleted_claims: The servers whose claim is marked for deletion.
         unexplained: The servers that have exited, and whose log or claim this step may not read.
+        lost_nodes: The node of each server whose node has stopped reporting.
     """
 
     exhausted: dict[str, Finding] = field(default_factory=dict)
@@ -61,6 +63,7 @@ class Resources:
     conflicting: list[str] = field(default_factory=list)
     deleted_claims: list[str] = field(default_factory=list)
     unexplained: set[str] = field(default_factory=set)
+    lost_nodes: dict[str, str] = field(default_factory=dict)
 
 
 def read_resources(kube: Kube, cluster: Cluster, credentials: Credentials, survey: Survey) -> Resources:
@@ -158,6 +161,8 @@ def _explain_absence(
     reason = why_absent(pod, now, "InnoDB cannot read its data files" if is_damaged else "")
     if reason:
         found.absent[name] = reason
+    if is_on_lost_node(pod):
+        found.lost_nodes[name] = node_of(pod)
     if any(map(DISK_FULL.search, errors)):
         seen = f"{name} has stopped, because its volume is full"
         advice = [resize_advice(cluster.name, f"{seen}.", volume.claimed_bytes, volume.claimed_bytes)]

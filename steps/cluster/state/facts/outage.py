@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.lost_nodes import is_on_lost_node
 from steps.clients.kube.pods import abandoning_finalizers, conditions, has_condition, is_ready, is_terminating, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
@@ -135,12 +136,6 @@ def explain_outage(
 def why_absent(pod: Object, now: datetime, cause: str = "") -> str:
     """Describe a server that does not respond and needs help. Return "" if it may still start."""
     return _why_cut_off(pod) or _why_stopped(pod, now, cause)
-
-
-def is_on_lost_node(pod: Object) -> bool:
-    # If a node stops reporting, Kubernetes changes the condition Ready of its pods and leaves the others as they were.
-    gates = [each["conditionType"] for each in lookup(pod, "spec", "readinessGates") or []]
-    return not has_condition(pod, "Ready") and all(has_condition(pod, kind) for kind in ("ContainersReady", *gates))
 
 
 def _why_cut_off(pod: Object) -> str:

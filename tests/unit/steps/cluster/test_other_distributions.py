@@ -6,11 +6,11 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from steps.clients.kube.pods import why_not_ready
+from steps.clients.kube.lost_nodes import is_on_lost_node
+from steps.clients.kube.pods import conditions, why_not_ready
 from steps.clients.kube.scheduling import is_bad_condition
 from steps.cluster.model.operator.server_container import crash_count
 from steps.cluster.operations.repair.pods import judge_pod
-from steps.cluster.state.facts.outage import is_on_lost_node
 from steps.runbooks.switch_primary.nodes import node_problem
 from tests.help import PROJECT
 from tiphys.install.upstream import parsed
@@ -65,7 +65,9 @@ def test_sidecar_is_not_taken_for_the_server():
 
 def test_lost_node_is_recognized_beside_an_unknown_condition():
     assert is_on_lost_node(server_pod(Ready="False"))
-    assert not is_on_lost_node(server_pod(Ready="False", **{GATE: "False"}))
+    outside_group = server_pod(Ready="False", **{GATE: "False"})
+    conditions(outside_group)["Ready"]["reason"] = "ReadinessGatesNotReady"
+    assert not is_on_lost_node(outside_group)
 
 
 def test_policies_that_allow_dns_also_allow_the_port_of_openshift():
