@@ -11,9 +11,13 @@ from workflows.building.scheduled import schedule_template
 from workflows.building.sizes import READING
 
 
+def step_seconds() -> int:
+    """Return the step's time limit, which allows for the slowest rollback and for the other cleanups."""
+    return 300 + max(each.rollback_seconds for each in declarations().values())
+
+
 def build() -> WorkflowTemplate:
-    # Allow for the other cleanups, and for the slowest rollback.
-    seconds = 300 + max(each.rollback_seconds for each in declarations().values())
+    seconds = step_seconds()
     with schedule_template(
         "reap-once",
         reap,

@@ -33,6 +33,7 @@ def build() -> CronWorkflow:
         title="Schedule binlog archives",
         description=f"Keeps an archiver running for every cluster labelled `{BINLOGS_LABEL}: on`.",
         when=UNLESS_IDLE,
+        concurrency_policy="Allow",  # See steps.orchestration.schedules.overlap.
         active_deadline_seconds=300,
         successful_jobs_history_limit=1,
         failed_jobs_history_limit=1,

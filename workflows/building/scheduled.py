@@ -46,7 +46,7 @@ def schedule_template(
 def cron_workflow(
     name: str, *, template: str, schedule: str, title: str, description: str, **fields: Any
 ) -> CronWorkflow:
-    """Return a CronWorkflow whose runs never overlap.
+    """Return a CronWorkflow whose runs do not overlap, unless `fields` has another `concurrency_policy`.
 
     Args:
         template: Name of the WorkflowTemplate to run.
@@ -55,16 +55,19 @@ def cron_workflow(
         description: Markdown description for the Argo UI.
         fields: Other fields of the CronWorkflow.
     """
-    history: dict[str, Any] = {"successful_jobs_history_limit": 3, "failed_jobs_history_limit": 5}
+    defaults: dict[str, Any] = {
+        "concurrency_policy": "Forbid",
+        "successful_jobs_history_limit": 3,
+        "failed_jobs_history_limit": 5,
+    }
     return CronWorkflow(
         name=name,
         schedules=[schedule],
         timezone="UTC",
-        concurrency_policy="Forbid",
         workflow_template_ref=WorkflowTemplateRef(name=template),
         labels=dict(PART_OF),
         annotations={TITLE: title, LINE: description, **fields.pop("annotations", {})},
-        **history | fields,
+        **defaults | fields,
     )
 
 

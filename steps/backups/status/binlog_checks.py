@@ -17,6 +17,7 @@ from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.facts.values import Server
 from steps.cluster.state.restores.recovery import CHANNEL
+from steps.core.advice import Advice
 from steps.core.errors import StepError
 
 CRITICAL_LAG_SECONDS = 3600
@@ -81,7 +82,13 @@ def _judge_lag(status: BinlogStatus) -> Finding:
     if not (status.stale or status.problem):
         return Finding("binlogs", OK, summary)
     severity = CRITICAL if (status.lag - status.max_lag).total_seconds() > CRITICAL_LAG_SECONDS else WARNING
-    return Finding("binlogs", severity, summary, "later writes cannot be recovered if the cluster is lost", _SEE_RUNS)
+    impact = "later writes cannot be recovered if the cluster is lost"
+    if status.problem:  # The archiver is running, so another one would have the same problem.
+        return Finding("binlogs", severity, summary, impact, _SEE_RUNS)
+    reason = f"The binlogs are {summary}. This replaces a missing or lost archiver. If the lag remains, {_SEE_RUNS}."
+    return Finding(
+        "binlogs", severity, summary, impact, advice=[Advice(reason=reason, runbook="schedule-binlogs-once")]
+    )
 
 
 def _judge_backup(status: BinlogStatus, protection: BackupStatus) -> Finding:

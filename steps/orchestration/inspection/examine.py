@@ -37,6 +37,7 @@ from steps.orchestration.diagnosis.diagnose import diagnose
 from steps.orchestration.diagnosis.space import with_remedies
 from steps.orchestration.inspection.judge import Inspection, judge_all
 from steps.orchestration.schedules.status import check_schedules
+from steps.orchestration.stuck.findings import check_runs
 
 
 @dataclass(frozen=True)
@@ -49,7 +50,9 @@ class CheckedCluster:
 
     @property
     def next(self) -> list[Advice]:
-        return ranked(self.inspection.diagnosis.next(self.name, self.findings))
+        # This advice is also given during an incident, because the cure could wait for such a run's locks.
+        for_stuck_runs = [advice for finding in self.inspection.runs for advice in finding.advice]
+        return ranked([*self.inspection.diagnosis.next(self.name, self.findings), *for_stuck_runs])
 
     @property
     def name(self) -> str:
@@ -119,6 +122,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         mirrors=check_mirrors(resource, backups),
         standby=judge_role(resource, time.time()),
         replicas=check_replicas(kube, snapshot, credentials, timeout),
+        runs=check_runs(kube, cluster),
     )
 
 

@@ -53,6 +53,7 @@ class Inspection:
     mirrors: Sequence[Finding] = ()
     standby: Sequence[Finding] = ()
     sizes: Sequence[Finding] = ()
+    runs: Sequence[Finding] = ()
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
@@ -114,6 +115,7 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
         inspection.placement, inspection.facts.topology
     ),
     "notes": lambda inspection: placement.judge_notes(inspection.placement, bool(inspection.facts.writers_by_mode)),
+    "runs": lambda inspection: list(inspection.runs),
     "protection": lambda inspection: [*inspection.backup_volume, *judge_backups(inspection.protection)],
     "binlogs": lambda inspection: judge_archiving(inspection.archiving, inspection.protection),
     "mirrors": lambda inspection: list(inspection.mirrors),

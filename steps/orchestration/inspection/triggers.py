@@ -11,11 +11,11 @@ import time
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready, name_of
+from steps.clients.kube.workflows import WORKFLOW_LABEL
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
 from steps.cluster.model.client import Kube
 from steps.core import polling
 from steps.core.errors import StepError
-from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 
 CHECK, SUBJECT = "triggers", "argo-events"
 """Name of the check, and the name that its findings have in place of a cluster's name."""

@@ -12,7 +12,7 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY, Failure, failures_of
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import FAILED, is_over, nodes_of, outputs_of, phase_of, template_of
+from steps.clients.kube.workflows import CRON_LABEL, FAILED, is_over, nodes_of, outputs_of, phase_of, template_of
 from steps.core.parameters.spelling import normalize
 from steps.orchestration.manifest import TRIGGER_LABEL
 
@@ -20,7 +20,6 @@ TEST_TEMPLATE, INCIDENT_TEMPLATE = "notify-test", "incident-report"
 INCIDENT_TRIGGERS = ("alertmanager", "watch", "check")
 """Values of the trigger label on incident reports that were started automatically."""
 
-_CRON_LABEL = "workflows.argoproj.io/cron-workflow"
 _NAME = re.compile(r"[a-z0-9][a-z0-9.-]{0,62}")
 
 
@@ -82,7 +81,7 @@ class Run:
     @property
     def schedule(self) -> str:
         """Name of the CronWorkflow that created the run, or an empty string."""
-        return self.labels.get(_CRON_LABEL, "")
+        return self.labels.get(CRON_LABEL, "")
 
     @property
     def is_scheduled(self) -> bool:

@@ -18,7 +18,7 @@ from steps.clients.kube.cordon import Cordon
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
-from steps.clients.kube.workflows import OVER, phase_of
+from steps.clients.kube.workflows import OVER, WORKFLOW_LABEL, phase_of, template_of
 from steps.clients.mysql.connection import Connection
 from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.cluster_lock import ClusterLock, is_stale
@@ -41,13 +41,15 @@ from steps.core.parameters import NAMESPACE_NAME
 from steps.core.runbook import Declaration, lock_owner
 from steps.core.timestamps import parse_time
 from steps.drills.faults import partition
-from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from steps.orchestration import child_runs
 from steps.orchestration.notify.sweep import sweeping
 from steps.orchestration.rollback import step as rollback
 from steps.orchestration.schedules.backups import start_due_backup
 from steps.orchestration.schedules.idle import resume_if_needed
-from steps.orchestration.schedules.start import select_clusters
+from steps.orchestration.schedules.overlap import earlier_run
+from steps.orchestration.schedules.start import BACKUP, select_clusters
+from steps.orchestration.stuck.hung import hung_steps
+from steps.orchestration.stuck.lost import remove_lost_steps, run_of_step
 from steps.runbooks.reap import dead_letters
 from steps.runbooks.reap.memoized_runs import is_stuck
 
@@ -81,11 +83,19 @@ def reap(namespace: str) -> ReapOutputs:
 
     The step also handles dead letters, which record events for which no run could be created. It deletes a dead letter
     if the requested run exists after all, and counts and logs the rest. In parallel, it sends any notifications that
-    runs did not send themselves. It also starts the backups that tiphys.dev/backup-schedule asks for.
+    runs did not send themselves. It also starts the backups that tiphys.dev/backup-schedule asks for, and
+    replaces steps on lost nodes and backups that hang.
     """
     kube = client.connect(namespace)
+    errors = ErrorCollector()
+    with errors.collect(what="steps on lost nodes"):
+        remove_lost_steps(kube)
+    if earlier := earlier_run(kube, "reap"):
+        log("earlier-run-found", run=earlier)
+        errors.raise_first()
+        return ReapOutputs(reaped=0, undelivered=len(kube.all("configmaps", dead_letters.LABEL)))
     with sweeping(kube) as share_runs:
-        return _clean_up(kube, share_runs)
+        return _clean_up(kube, share_runs, errors)
 
 
 def _remove_declined_guards(kube: Kube, clusters: list[Cluster], now: datetime) -> None:
@@ -98,15 +108,15 @@ def _remove_declined_guards(kube: Kube, clusters: list[Cluster], now: datetime) 
             update_guard_events(kube, cluster.name)
 
 
-def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOutputs:
+def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None], errors: ErrorCollector) -> ReapOutputs:
     # All clusters share this deadline, so that several without a primary do not multiply the wait.
     primary_deadline = polling.now() + rollback.PRIMARY_TIMEOUT
     found = _take_inventory(kube, share_runs)
     wait_for_pods(kube, found.stale_runs)
-    errors = ErrorCollector()
     with errors.collect(what="idle label of schedule-binlogs"):
         resume_if_needed(kube)
     reaper = _Reaper(kube, found, errors)
+    reaper.end_hung_backups()
     reaper.start_due_backups()
     with errors.collect(what="join guards that were declined"):
         _remove_declined_guards(kube, found.clusters, found.at)
@@ -180,6 +190,16 @@ class _Reaper:
         self.errors = errors
         self.slow_locks = {name: lock for name, lock in found.stale_locks.items() if _is_slow(lock)}
         self.count = 0
+
+    def end_hung_backups(self) -> None:
+        """Make Argo retry the backups that hang. Other runs may be changing a cluster, so a person must end them."""
+        backups = {name_of(run) for run in self.found.runs if template_of(run) == BACKUP}
+        with self.errors.collect(what="backups that hang"):
+            pods = [pod for pod in self.kube.all("pods", WORKFLOW_LABEL) if run_of_step(pod) in backups]
+            for hung in hung_steps(self.kube, pods, self.found.at):
+                self.kube.delete("pods", hung.pod, uid=hung.uid)
+                log("hung-backup-ended", run=hung.run, pod=hung.pod, silent_seconds=round(hung.silence.total_seconds()))
+                self.count += 1
 
     def start_due_backups(self) -> None:
         with self.errors.collect(what="backup schedules"):

@@ -34,12 +34,11 @@ FIRST_BACKOFF, MAX_BACKOFF = timedelta(minutes=5), timedelta(hours=6)
 MAX_SILENCE = timedelta(minutes=10)
 """An archiver that has written nothing for this long is considered dead.
 
-The pod's phase cannot be used, because a pod on a failed node stays Running. The limit is long enough to archive one
-very large transaction.
+The limit is long enough to archive one very large transaction.
 """
 ENDED_RUNS_KEPT = 2
 GUARD_LIFETIME = timedelta(hours=1)
-"""Age at which a join guard is replaced. It writes no sign of life, so its node may have failed unnoticed."""
+"""Age at which a join guard is replaced. It stores no status, so the schedule would not notice that it hangs."""
 
 
 def live_runs(kube: Kube, selector: str = "") -> list[Object]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
@@ -22,8 +23,11 @@ from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
-from steps.orchestration.schedules.idle import has_second_site, set_idle
+from steps.core.polling import poll
+from steps.orchestration.schedules.idle import SCHEDULE, has_second_site, set_idle
+from steps.orchestration.schedules.overlap import earlier_run
 from steps.orchestration.schedules.start import ARCHIVE, GUARD, ScheduleProblem, select_clusters
+from steps.orchestration.stuck.lost import remove_lost_steps
 from steps.runbooks.schedule_binlogs.mirrors import Supervised, reconcile_mirrors
 from steps.runbooks.schedule_binlogs.runs import ClusterRuns, live_runs
 
@@ -65,9 +69,28 @@ def schedule_binlogs(namespace: str) -> ScheduleBinlogsOutputs:
     The archiver's parameters, such as max-lag-seconds=30, come from the cluster's annotation
     tiphys.dev/archive-binlogs. The step also starts a backup if the archive has no base backup, or if a gap or fork
     in the binlogs is newer than every backup. Clusters labelled tiphys.dev/join-guard: "on" get a join guard, and
-    those with the annotation tiphys.dev/mirror-backups get a mirror. Each standby gets a follower.
+    those with the annotation tiphys.dev/mirror-backups get a mirror. Each standby gets a follower. Steps on lost nodes
+    are replaced first.
     """
-    return reconcile(client.connect(namespace), datetime.now(UTC))
+    kube = client.connect(namespace)
+    _wait_for_turn(kube)
+    return reconcile(kube, datetime.now(UTC))
+
+
+def _wait_for_turn(kube: Kube) -> None:
+    """Remove lost steps until no earlier run remains. Two runs at once could start two archivers for a cluster."""
+    awaited = ""
+    for _ in poll(math.inf, interval=3.0):  # The CronWorkflow's deadline ends each run.
+        try:
+            remove_lost_steps(kube)
+        except StepError as error:
+            log("cleanup-failed", what="steps on lost nodes", why=str(error))
+        earlier = earlier_run(kube, SCHEDULE)
+        if not earlier:
+            return
+        if earlier != awaited:
+            log("earlier-run-found", run=earlier)
+            awaited = earlier
 
 
 def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:

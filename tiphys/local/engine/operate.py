@@ -160,10 +160,11 @@ def _operate(run: Run) -> None:  # noqa: C901
     except ParallelismReached:
         return
     if not fulfilled(entry) or not settled(run):
+        _hooks_finished(run)  # Argo also evaluates the hooks while the workflow is running.
         return
     verdict = {"Failed": "Failed", "Error": "Error"}.get(entry["phase"], "Succeeded")
     run.globals["workflow.status"] = verdict
-    if [hook for hook in run.spec.get("hooks") or {} if hook != "exit" and not _hook_finished(run, hook)]:
+    if not _hooks_finished(run):
         return
     handler = _exit_handler(run)
     if handler is not None and not (fulfilled(handler) and settled(run)):
@@ -176,6 +177,11 @@ def _operate(run: Run) -> None:  # noqa: C901
     elif handler is not None and failed(handler) and verdict == "Succeeded":
         verdict, message = handler["phase"], handler.get("message", "")
     _end(run.workflow, verdict, message, run.now)
+
+
+def _hooks_finished(run: Run) -> bool:
+    results = [_hook_finished(run, key) for key in run.spec.get("hooks") or {} if key != "exit"]
+    return all(results)
 
 
 def _hook_finished(run: Run, key: str) -> bool:

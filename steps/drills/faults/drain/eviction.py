@@ -15,13 +15,13 @@ from enum import StrEnum
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, TooManyRequests
 from steps.clients.kube.pods import abandoning_finalizers, release_command
+from steps.clients.kube.workflows import WORKFLOW_LABEL
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
 from steps.core import polling
 from steps.core.declare import SCRATCH_VOLUME
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 
-WORKFLOW_LABEL = "workflows.argoproj.io/workflow"
 DISPOSABLE_EMPTY_DIRS = {
     WORKFLOW_LABEL: ("var-run-argo", "tmp-dir-argo", "input-artifacts", SCRATCH_VOLUME),
     "eventsource-name": ("tmp",),

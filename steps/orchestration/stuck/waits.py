@@ -1,0 +1,45 @@
+"""Explains which run a queued run waits for. All functions are pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
+from steps.clients.kube.workflows import is_over, nodes_of, phase_of
+from steps.core.documents import lookup
+from steps.core.text import join_names
+from steps.orchestration.stuck.lost import LostStep
+
+
+def awaited_locks(run: Object) -> set[str]:
+    """Return Argo's keys of the locks for which a run waits."""
+    # Argo leaves a lock under `waiting` after the run has acquired it, so the nodes decide.
+    if is_over(run):
+        return set()
+    if phase_of(run) == "Pending":
+        return _locks(run, "waiting") - _locks(run, "holding")
+    pending = [node for node in nodes_of(run).values() if node.get("phase") == "Pending"]
+    return {lookup(node, "synchronizationStatus", "waiting") for node in pending} - {None, ""}
+
+
+def _locks(run: Object, state: str) -> set[str]:
+    keys = set()
+    for kind in ("mutex", "semaphore"):
+        entries = lookup(run, "status", "synchronization", kind, state) or []
+        # A released semaphore keeps its entry, without holders.
+        keys |= {each[kind] for each in entries if each.get("holder") or each.get("holders")}
+    return keys
+
+
+def why_waiting(run: Object, runs: Sequence[Object], lost: Sequence[LostStep]) -> str:
+    """Return a clause to follow the run's name, or an empty string if it waits for neither a lock nor a lost node."""
+    nodes = {step.run: step.node for step in lost}
+    if name_of(run) in nodes and not is_over(run):
+        return f"has a step on the lost node {nodes[name_of(run)]}"
+    for key in sorted(awaited_locks(run)):
+        holders = [name_of(other) for other in runs if key in _locks(other, "holding") and not is_over(other)]
+        described = [f"{name} (its node {nodes[name]} is lost)" if name in nodes else name for name in holders]
+        if described:
+            return f"waits for the lock {key.rpartition('/')[2]}, held by {join_names(described)}"
+    return ""
