@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from steps.clients.kube.api import Object
+from steps.clients.kube.api import KubeApi, Object
 from steps.clients.kube.bodies import decode_secret, parse_status, without_empty
 from steps.clients.kube.connection import READ_SECONDS, Connection, NoAnswer, read_body
 from steps.cluster.model.client import RESOURCES
@@ -124,6 +124,10 @@ class Cluster:
     @property
     def host(self) -> str:
         return re.sub("://[^/]*@", "://", self._connection.host)  # It is printed, so omit any credentials.
+
+    def step_client(self) -> KubeApi:
+        """Return a client with the same connection, for code that is shared with the steps. It raises `StepError`."""
+        return KubeApi(self._connection, self.namespace)
 
     def workflow(self, name: str) -> Object:
         """Return a Workflow. If it does not exist, the NotFound error lists the newest runs."""

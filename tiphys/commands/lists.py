@@ -52,8 +52,10 @@ runbooks.name = "runbooks"
 def runs(cluster: Cluster, limit: int, output: str | None) -> None:
     """List the newest runs, with phase, age and verdict."""
     from tiphys.runs.listing import run_rows, table
+    from tiphys.runs.waits import read_waits
 
-    rows = run_rows(cluster.list("workflows"), limit)
+    workflows = cluster.list("workflows")
+    rows = run_rows(workflows, limit, waits=read_waits(cluster, workflows))
     if output == "json":
         click.echo(json.dumps(rows, indent=2))
     elif output == "name":

@@ -236,6 +236,7 @@ def stop(cluster: Cluster, name: str) -> None:
         click.echo(f"{name} is stopping and will clean up")
     else:
         click.echo(f"{name} had not started, so it was terminated immediately")
+    _remove_lost_steps(cluster, name)
 
 
 @click.command()
@@ -247,6 +248,25 @@ def terminate(cluster: Cluster, name: str) -> None:
 
     stop(cluster, name, "Terminate")
     click.echo(f"{name} is terminating without cleanup; the reap and prune-backups schedules will clean up later")
+    _remove_lost_steps(cluster, name)
+
+
+def _remove_lost_steps(cluster: Cluster, name: str) -> None:
+    """Delete the run's pods on lost nodes, which Argo's signal cannot reach."""
+    from steps.core.errors import StepError
+    from steps.orchestration.stuck.lost import confirm_and_remove, read_lost_steps
+
+    kube = cluster.step_client()
+    suspects = []
+    try:
+        suspects = [step for step in read_lost_steps(kube) if step.run == name]
+        for step in suspects:
+            click.echo(f"Its node {step.node} is silent. Waiting up to a minute for it.", err=True)
+        for step in confirm_and_remove(kube, suspects):
+            click.echo(f"Deleted the pod {step.pod}, because its node is lost.", err=True)
+    except StepError as error:
+        if suspects:
+            click.echo(f"The run ends when reap has deleted its pod. {error}", err=True)
 
 
 @click.command()

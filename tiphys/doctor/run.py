@@ -19,6 +19,7 @@ from tiphys.doctor import (
     check_mirrors,
     check_overlays,
     check_rights,
+    check_runs,
     check_s3,
     check_schedules,
 )
@@ -74,6 +75,7 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
         yield from check_events.check(kube)
         yield from check_alerts.check(kube, objects)
     yield from check_schedules.check(kube)
+    yield from check_runs.check(kube)
     yield from check_overlays.check(kube, objects)
     yield from check_images.check(kube, objects)
     yield from check_cluster.installation_id(kube)

@@ -48,7 +48,7 @@ LETTER_SECONDS = 3.0
 """Time before a dead letter explains a missing run. A corrected event may have reused the key of a rejected one."""
 FAILED = ("Failed", "Error")
 DONE = (*OVER, "Skipped", "Omitted")
-OUTAGE_SECONDS = 60.0
+OUTAGE_SECONDS = 600.0
 """How long to keep following a run while the API server is unreachable."""
 MAX_MESSAGE_LINES = 4
 """Maximum number of lines for a step's message on a terminal."""
@@ -100,6 +100,7 @@ def follow(cluster: Cluster, name: str, *, timeout: float | None, appear: float 
                 workflow = cluster.workflow(name)
                 last_response = elapsed
                 step_messages.poll(workflow)
+                step_messages.explain_wait(workflow)
                 display.show(workflow, step_messages)
                 if phase_of(workflow) in OVER:
                     return workflow
@@ -110,9 +111,12 @@ def follow(cluster: Cluster, name: str, *, timeout: float | None, appear: float 
                     require_no_letter(cluster, name)
                 if elapsed > appear:
                     raise
-            except Unreachable:
+            except Unreachable as error:
                 if elapsed - last_response > (OUTAGE_SECONDS if workflow else appear):
-                    raise
+                    raise Unreachable(
+                        f"{error.message}. This does not stop a run, which continues in the cluster. Follow it with "
+                        f"`tiphys wait {name} -n {cluster.namespace}`"
+                    ) from error
         raise ToolError(_describe_timeout(name, workflow, seconds, f"{name} -n {cluster.namespace}"))
     finally:
         display.close()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
@@ -93,14 +93,21 @@ def in_width(text: str) -> list[str]:
     return lines[:-1]
 
 
-def run_rows(workflows: Sequence[Object], limit: int, now: datetime | None = None) -> list[dict[str, str]]:
-    """Return table rows for up to `limit` runs, newest first. Ages are relative to `now`."""
+def run_rows(
+    workflows: Sequence[Object], limit: int, now: datetime | None = None, waits: Mapping[str, str] | None = None
+) -> list[dict[str, str]]:
+    """Return table rows for up to `limit` runs, newest first. Ages are relative to `now`.
+
+    Args:
+        waits: The reason of each run that waits, by name.
+    """
     now = now or datetime.now(UTC)
     ordered = sorted(workflows, key=lambda run: str(run["metadata"].get("creationTimestamp") or ""), reverse=True)
     rows = []
     for run in ordered[:limit]:
         created = parse_time(run["metadata"].get("creationTimestamp"))
         action = waits_for(run)
+        cause = (waits or {}).get(run["metadata"]["name"]) or cause_of(run)
         rows.append(
             {
                 "name": run["metadata"]["name"],
@@ -109,7 +116,7 @@ def run_rows(workflows: Sequence[Object], limit: int, now: datetime | None = Non
                 "age": compact_duration((now - created).total_seconds()) if created else "",
                 "took": compact_duration(seconds_of(run, now)) if phase_of(run) in OVER else "",
                 "verdict": outputs_of(run).get("verdict", ""),
-                "note": action or textwrap.shorten(cause_of(run), NOTE_CHARACTERS, placeholder=" ..."),
+                "note": action or textwrap.shorten(cause, NOTE_CHARACTERS, placeholder=" ..."),
             }
         )
     return rows

@@ -15,9 +15,14 @@ from tiphys.argo.nodes import Row, outputs_of, rows, waits_for
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import ToolError, Unreachable
 from tiphys.runs.log_lines import StepMessage, error_in, newest, warnings_in
+from tiphys.runs.waits import read_waits
 
 ASK_SECONDS = 2.0
 """Minimum interval between two reads of the same pod's log or status."""
+WAIT_SECONDS = 10.0
+"""Interval at which the pods and runs of the namespace are listed to explain a wait."""
+UNREACHABLE_SECONDS = 30.0
+"""Time for which a log is not read again after its node has not responded."""
 LAST_LINES = 100
 """Number of lines to read from the end of a failed step's log.
 
@@ -58,18 +63,25 @@ class StepMessages:
             if row.phase in ("Failed", "Error") and key not in self._ended:
                 self._ended.add(key)
                 self.errors[key] = "" if row.is_external else error_in(self._log(row, LAST_LINES))
-            elif row.phase == "Running" and self._is_due(key):
+            elif row.phase == "Running" and self._is_due(key, ASK_SECONDS):
                 self.errors.pop(key, None)
                 lines = self._log(row, RECENT_LINES)
                 if message := newest(lines):
                     self.latest[key] = message
                 for warning in warnings_in(lines):
                     self._notices.setdefault(fill(f"Warning: {warning}", WIDTH, break_long_words=False), False)
-            elif row.phase == "Pending" and row.message in UNINFORMATIVE and self._is_due(key):
+            elif row.phase == "Pending" and row.message in UNINFORMATIVE and self._is_due(key, ASK_SECONDS):
                 self.errors[key] = self._start_problem(row)
         outputs = outputs_of(workflow)
         if waits_for(workflow) and (plan := outputs.get("plan") or outputs.get("summary")):
             self._notices.setdefault(plan, False)
+
+    def explain_wait(self, workflow: Object) -> None:
+        """Add a notice about the run or the lost node for which a run waits."""
+        if self._is_due("wait", WAIT_SECONDS):
+            for name, reason in read_waits(self.cluster, [workflow]).items():
+                notice = fill(f"{name} {reason}.", WIDTH, break_long_words=False, break_on_hyphens=False)
+                self._notices.setdefault(notice, False)
 
     def new_notices(self) -> list[str]:
         """Return the warnings of running steps, and the plan that waits for an approval. Each is returned only once."""
@@ -77,19 +89,21 @@ class StepMessages:
         self._notices = dict.fromkeys(self._notices, True)
         return notices
 
-    def _is_due(self, key: str) -> bool:
+    def _is_due(self, key: str, interval: float) -> bool:
         now = time.monotonic()
-        if now - self._last_read.get(key, -ASK_SECONDS) < ASK_SECONDS:
+        if now - self._last_read.get(key, -interval) < interval:
             return False
         self._last_read[key] = now
         return True
 
     def _log(self, row: Row, last: int) -> list[str]:
-        """Return the last lines of a step's log, or an empty list if its pod is starting or was deleted."""
+        """Return the last lines of a step's log, or an empty list if its pod is starting, deleted or lost."""
         try:
             return list(self.cluster.pod_log(row.pod, tail=last))
         except Unreachable:
-            raise
+            # The API server asks the pod's node for the log, so this is also the slow answer for a lost node.
+            self._last_read[row.id] = time.monotonic() + UNREACHABLE_SECONDS
+            return []
         except (ToolError, HTTPError, OSError):
             return []
 

@@ -11,7 +11,7 @@ import pytest
 from rich.console import Console
 
 from tests.help.tiphys.run_nodes import STEPS, run
-from tiphys.errors import NotFound
+from tiphys.errors import NotFound, Unreachable
 from tiphys.runs import following, step_messages
 from tiphys.runs.following import tree
 from tiphys.runs.log_lines import newest
@@ -56,6 +56,9 @@ class Fake:
         self.asked.append(path)
         assert self.pod is not None
         return self.pod
+
+    def list(self, resource, labels=""):
+        return []
 
 
 def test_latest_step_message_is_summarized() -> None:
@@ -145,3 +148,20 @@ def test_pod_log_requests_are_rate_limited(monkeypatch: pytest.MonkeyPatch, caps
     cluster = Fake(*[running] * 50, done, logs={"wf--deploy": [[WAITING]]})
     followed(cluster, monkeypatch, capsys)
     assert cluster.asked == ["wf--deploy"]
+
+
+@pytest.mark.parametrize("outage_seconds", [330, 3600])
+def test_wait_outlasts_an_outage_of_the_api_server_or_says_how_to_continue(outage_seconds, fast_clock):
+    class Away(Fake):
+        def workflow(self, name):
+            if 0 < fast_clock.skipped < outage_seconds:
+                raise Unreachable("the API server does not respond")
+            return super().workflow(name)
+
+    ended = run({**STEPS, "phase": "Succeeded"}, phase="Succeeded")
+    cluster = Away(run(STEPS), ended, logs={})
+    if outage_seconds < 3600:
+        assert following.follow(cluster, "wf", timeout=None) == ended
+    else:
+        with pytest.raises(Unreachable, match="continues in the cluster. Follow it with `tiphys wait wf -n tiphys`"):
+            following.follow(cluster, "wf", timeout=None)
