@@ -11,7 +11,7 @@ from steps.runbooks.restore.clone_backup import clone_backup
 from steps.runbooks.restore.create_copy import create_copy
 from steps.runbooks.restore.find_backup import find_backup
 from steps.runbooks.restore.step import restore
-from workflows.building.containers import call, container
+from workflows.building.containers import call, container, verbatim
 from workflows.building.forms import grouped
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING, READING
@@ -115,7 +115,7 @@ def _pass_request(step: Step, creator: Container) -> None:
     assert isinstance(step.arguments, list) and isinstance(creator.inputs, list) and isinstance(creator.env, list)
     step.arguments.append(Parameter(name="request", value=_found("request")))
     creator.inputs.append(Parameter(name="request", value=""))
-    creator.env.append(EnvVar(name=VARIABLE, value="{{inputs.parameters.request}}"))
+    creator.env.append(EnvVar(name=VARIABLE, value=verbatim("{{inputs.parameters.request}}")))
 
 
 def _found(output: str) -> str:

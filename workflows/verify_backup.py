@@ -14,7 +14,7 @@ from steps.runbooks.verify_backup.replay import verify_replay
 from steps.runbooks.verify_backup.report import verify_late_report, verify_report
 from steps.runbooks.verify_backup.restore import verify_restore
 from steps.runbooks.verify_backup.step import verify_prepare
-from workflows.building.containers import REPORT_FOLDER, artifact_name, container
+from workflows.building.containers import REPORT_FOLDER, artifact_name, container, verbatim
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING
 
@@ -56,7 +56,7 @@ def build() -> WorkflowTemplate:
         late_report = container(verify_late_report, timeout="10m", s3=True)
         for each in (report, late_report):
             assert isinstance(each.env, list)
-            each.env.append(EnvVar(name="TIPHYS_ARTIFACT_FOLDER", value=REPORT_FOLDER))
+            each.env.append(EnvVar(name="TIPHYS_ARTIFACT_FOLDER", value=verbatim(REPORT_FOLDER)))
         remove = container(verify_remove, timeout="10m")
         order = artifact_name(ORDER)
         with Steps(name="trial", inputs=[Artifact(name=order)]) as trial:

@@ -11,7 +11,7 @@ from hera.workflows.models import Inputs, Outputs, Parameter, Template, ValueFro
 from steps.core.outputs import OUTPUTS
 from steps.orchestration.call import RUN, call
 from steps.orchestration.manifest import is_dry_run
-from workflows.building.containers import container
+from workflows.building.containers import container, verbatim
 from workflows.building.security import CONFINED
 
 ACCOUNT = "tiphys-calls"
@@ -25,7 +25,8 @@ def add_call(name: str, spec: WorkflowSpec) -> None:
     template = _step_template().model_copy(update={"service_account_name": ACCOUNT, **CONFINED}, deep=True)
     assert template.container
     values = [f"{each}={{{{inputs.parameters.{each}}}}}" for each in defaults]
-    template.container.args = [*(template.container.args or []), "--key={{node.name}}", name, *values]
+    arguments = [verbatim(each) for each in ("--key={{node.name}}", name, *values)]
+    template.container.args = [*(template.container.args or []), *arguments]
     inputs = [Parameter(name=key, value=value) for key, value in defaults.items()]
     template.inputs = Inputs(parameters=inputs) if inputs else None
     template.outputs = Outputs(parameters=[_output(each) for each in (RUN, *_output_names(spec))])

@@ -6,6 +6,7 @@ This module uses only the step's declaration (:mod:`steps.core.declare`), not it
 from __future__ import annotations
 
 import dataclasses
+import re
 from collections.abc import Mapping, Sequence
 from importlib.metadata import version
 
@@ -75,6 +76,32 @@ _EVICTABLE = {_SAFE_TO_EVICT: "true"}
 
 _VARIABLES = {"namespace": "namespace", "workflow": "name"}
 
+_TAG = re.compile(r"\{\{(.*?)\}\}")
+_WITHOUT_DOLLARS = {f"workflow.{each}" for each in ("name", "namespace", "uid", "status", "duration")}
+
+
+def verbatim(text: str) -> str:
+    """Rewrite the Argo tags in a container's argument or variable, so that their values reach the process unchanged.
+
+    The kubelet replaces ``$(NAME)`` with an environment variable, which may hold a key, and ``$$`` with ``$``. Argo
+    must therefore double each ``$`` that it substitutes. Apply this function only once to a text.
+    """
+    return _TAG.sub(_doubling_dollars, text)
+
+
+def _doubling_dollars(tag: re.Match[str]) -> str:
+    content = tag[1].strip()
+    if content in _WITHOUT_DOLLARS:
+        return tag[0]
+    if content.startswith("="):
+        value = f"string({content[1:]})"
+    else:
+        # Without `string`, a variable that Argo does not know yet is an error, which leaves the tag for a later pass.
+        scope, _, key = content.rpartition(".")
+        value = f"{scope}['{key}']" if scope else key
+    # The two signs are apart, because Flux's variable substitution would reduce `$$` in a manifest to `$`.
+    return f"{{{{=replace({value}, '$', '$' + '$')}}}}"
+
 
 def container(
     command: StepCommand,
@@ -136,8 +163,8 @@ def container(
         labels=dict(PART_OF),
         annotations=(_EVICTABLE if evictable else PROTECTED) | sizes.annotation_of(size),
         image=image,
-        command=list(program) or ["step", name],
-        args=arguments,
+        command=[verbatim(each) for each in program] or ["step", name],
+        args=[verbatim(each) for each in arguments],
         env=environment,
         timeout=timeout,
         retry_strategy=retry,
@@ -277,5 +304,5 @@ def has_target(template: Template) -> bool:
 def add_variables(template: Template, variables: Mapping[str, str]) -> None:
     """Add environment variables to a container template."""
     assert template.container
-    added = [EnvVar(name=name, value=value) for name, value in variables.items()]
+    added = [EnvVar(name=name, value=verbatim(value)) for name, value in variables.items()]
     template.container.env = [*(template.container.env or []), *added]

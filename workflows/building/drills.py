@@ -26,6 +26,7 @@ from workflows.building.containers import (
     container,
     output_of,
     prefix_input,
+    verbatim,
 )
 from workflows.building.overrides import AFTER_FAILURE
 from workflows.building.pack import runbook, workflow_parameters
@@ -122,5 +123,5 @@ def with_artifact_folder(step: Container) -> Container:
     assert isinstance(step.env, list) and isinstance(step.inputs, list)
     if prefix_input() not in step.inputs:
         step.inputs.append(prefix_input())
-    step.env.append(EnvVar(name="TIPHYS_ARTIFACT_FOLDER", value=REPORT_FOLDER))
+    step.env.append(EnvVar(name="TIPHYS_ARTIFACT_FOLDER", value=verbatim(REPORT_FOLDER)))
     return step

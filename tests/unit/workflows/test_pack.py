@@ -25,7 +25,7 @@ from steps.core.declare import (
 from steps.drills.options import DrillParameters
 from tests.help import PROJECT
 from tests.help.workflows.rendered_templates import built, manifests
-from workflows.building.containers import IMAGE, call, container
+from workflows.building.containers import IMAGE, call, container, verbatim
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import ATTEMPT_BYTES, EXECUTOR_MIB, MOVING, RUN_KIB
 
@@ -160,7 +160,7 @@ def test_container_receives_every_option_as_an_argument(template: dict[str, Any]
     assert manifest["container"]["image"] == IMAGE
     assert not IMAGE.endswith("latest")
     assert set(manifest["container"]["args"]) == {
-        *(f"--{name}={{{{inputs.parameters.{name}}}}}" for name in ("cluster", "verses", "voice", "aloud")),
+        *(verbatim(f"--{name}={{{{inputs.parameters.{name}}}}}") for name in ("cluster", "verses", "voice", "aloud")),
         "--namespace={{workflow.namespace}}",
         "--workflow={{workflow.name}}",
     }

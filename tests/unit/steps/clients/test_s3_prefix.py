@@ -12,7 +12,7 @@ from tests.help import PROJECT
 from tests.help.local.engine_simulation import Play, World
 from tiphys.local.engine.model import OUTPUTS
 from workflows import failover_drill, game_day, prune_backups, verify_backup
-from workflows.building.containers import REPORT_FOLDER
+from workflows.building.containers import REPORT_FOLDER, verbatim
 
 VALID = {
     "team-a": "team-a/",
@@ -66,7 +66,8 @@ def test_templates_that_use_the_report_folder_declare_its_input_once(runbook):
     templates = [item for item in runbook.build().to_dict()["spec"]["templates"] if "runs/{{" in json.dumps(item)]
     assert templates
     for template in templates:
-        assert json.dumps(template).count("runs/{{") == json.dumps(template).count(REPORT_FOLDER)
+        text = json.dumps(template)
+        assert text.count("runs/{{") == text.count(REPORT_FOLDER) + text.count(verbatim(REPORT_FOLDER))
         assert [item["name"] for item in template["inputs"]["parameters"]].count("s3-prefix") == 1
 
 
