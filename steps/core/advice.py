@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
+from steps.core.substitution import escape_tags
 from steps.core.text import WIDTH, wrapped
 
 NEXT = "next"
@@ -153,8 +154,7 @@ def dumps(advice: Iterable[Advice]) -> str:
     entries = [each.as_json() for each in ranked(advice)]
     while len(entries) > 1 and len(json.dumps(entries)) > MAX_BYTES:
         entries.pop()
-    # Argo would read two braces in a user's text as the start of a variable.
-    return json.dumps(entries).replace("{{", "\\u007b\\u007b")
+    return escape_tags(json.dumps(entries))
 
 
 def loads(text: str) -> list[Advice]:

@@ -14,6 +14,7 @@ from steps.core import advice
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import as_text
+from steps.core.substitution import escape_tags
 
 OUTPUTS = "/tmp/outputs"
 INTERNAL_PREFIX = "internal_"
@@ -44,7 +45,7 @@ def write_outputs(outputs: Any) -> None:
         return
     folder = outputs_folder()
     for name, value in printable_outputs(outputs).items():
-        (folder / name).write_text(value)
+        write_output(name, value)
     for field in dataclasses.fields(outputs):
         if "file" in field.metadata and (source := getattr(outputs, field.name)) is not None:
             target = folder / field.metadata["file"]
@@ -53,8 +54,8 @@ def write_outputs(outputs: Any) -> None:
 
 
 def write_output(name: str, value: str) -> None:
-    """Write an output parameter that is not a field of the step's result."""
-    (outputs_folder() / name).write_text(value)
+    """Write an output parameter. It may have text from a bucket or a server, which Argo must not evaluate."""
+    (outputs_folder() / name).write_text(escape_tags(value))
 
 
 def write_next(entries: Sequence[advice.Advice], outputs: Any = None) -> None:

@@ -24,6 +24,7 @@ from steps.core.log import log
 from steps.core.outputs import write_output
 from steps.core.parameters import CLUSTER_NAME, NAMESPACE_NAME, Text
 from steps.core.runbook import priority_of
+from steps.core.substitution import substitution_problem
 from steps.core.termination import stop_on_sigterm
 from steps.orchestration import child_runs
 from steps.orchestration.manifest import is_dry_run, run_manifest
@@ -117,8 +118,8 @@ def _checked_values(template: Object, parameters: Sequence[str]) -> dict[str, st
     for name, separator, value in (each.partition("=") for each in parameters):
         if name not in defaults or not separator:
             raise BadParameters(f"Expected name=value instead of {name!r:.60}. The names are {', '.join(defaults)}.")
-        if "{{" in value or "$(" in value:
-            raise BadParameters(f"{name} contains a variable that Argo or Kubernetes would expand. Use plain text.")
+        if problem := substitution_problem(value):
+            raise BadParameters(f"{name} {problem}.")
         values[name] = value
     if "cluster" in defaults and (problem := CLUSTER_NAME.problem(values.get("cluster", ""))):
         raise BadParameters(f"cluster must be the name of an InnoDBCluster, but {problem}.")

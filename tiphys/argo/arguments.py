@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from steps.core.runbook import priority_of
+from steps.core.substitution import substitution_problem
 from tiphys.suggest import did_you_mean
 
 if TYPE_CHECKING:
@@ -55,8 +56,8 @@ def parameter_errors(template: dict[str, Any], values: Mapping[str, str]) -> lis
         allowed = [str(item) for item in parameters[key].get("enum") or [] if item]
         if allowed and value not in allowed and value != parameters[key].get("value"):
             errors.append(f"{key}={value} is not one of: {', '.join(allowed)}{did_you_mean(value, allowed)}")
-        elif "{{" in value:
-            errors.append(f"{key} contains '{{{{', which Argo would expand; use a literal value")
+        elif problem := substitution_problem(value):
+            errors.append(f"{key} {problem}")
     for key, parameter in parameters.items():
         if key not in values and "value" not in parameter and "valueFrom" not in parameter:
             errors.append(f"{key} is missing and has no default; add -p {key}=...")

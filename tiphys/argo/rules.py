@@ -12,6 +12,7 @@ from typing import Any
 
 from steps.cli import template_options
 from steps.core.parameters import Parameter
+from steps.core.substitution import substitution_problem
 from tiphys.suggest import did_you_mean
 
 
@@ -43,8 +44,8 @@ def value_error(rule: Parameter, value: str) -> str:
         return ""
     if value == "":
         return f"must not be empty{_expected(rule)}"
-    if "{{" in value:
-        return "contains '{{', which Argo would expand; use a literal value"
+    if problem := substitution_problem(value):
+        return problem
     if rule.enum:
         if value in rule.enum:
             return ""
@@ -53,8 +54,6 @@ def value_error(rule: Parameter, value: str) -> str:
         return _number_error(rule, value)
     if rule.text and (reason := rule.text.problem(value)):
         return f"is not {rule.text.name}: {reason}"
-    if re.search(r"[\x00-\x08\x0b-\x1f\x7f]", value):
-        return "contains a control character"
     return ""
 
 

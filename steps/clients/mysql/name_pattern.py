@@ -14,8 +14,8 @@ _LIST = re.compile(r"(?:`[^`]*`|[^,`])+")
 _QUOTED = re.compile(r"(?P<schema>(?:`[^`]*`)+|[^.`]+)(?:\.(?P<table>.+))?", re.DOTALL)
 _NON_ASCII = r"\u00a1-\ud7ff\ue000-\uffff"
 _PLAIN_NAME = re.compile(rf"(?! )[ A-Za-z0-9_${_NON_ASCII}-]*")
-_NEVER_ALLOWED = re.compile(r"[\x00-\x1f\ud800-\udfff\U00010000-\U0010ffff]|\{\{|\$\(")
-"""Control characters, characters that MySQL rejects in names, and text that Argo or Kubernetes would expand."""
+_NEVER_ALLOWED = re.compile(r"[\x00-\x1f\ud800-\udfff\U00010000-\U0010ffff]|\{\{")
+"""Control characters, characters that MySQL rejects in names, and text that Argo would expand."""
 
 
 class NameList(Text):

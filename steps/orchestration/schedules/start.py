@@ -21,6 +21,7 @@ from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
 from steps.core.submission import submit
+from steps.core.substitution import substitution_problem
 from steps.core.timestamps import parse_time
 from steps.orchestration.manifest import TRIGGER_LABEL, run_manifest
 
@@ -168,6 +169,8 @@ def read_parameters(template: Object, cluster: Cluster, key: str) -> dict[str, s
             raise BadParameters(
                 f"its annotation {key} has {word!r:.80}; expected name=value with one of {', '.join(allowed)}"
             )
+        if problem := substitution_problem(value):
+            raise BadParameters(f"{parameter_name} in its annotation {key} {problem}")
         found[parameter_name] = value
     return found
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import asdict
 
 from steps.core.parameters import Parameter, Text
+from steps.core.substitution import substitution_problem
 
 RULES = "tiphys-triggerable"
 """Name of the ConfigMap with one key for each runbook that an alert may start."""
@@ -65,8 +66,8 @@ def value_problem(parameter: Parameter, value: str) -> str:
         return ""
     if parameter.enum:
         return "" if value in parameter.enum else f"it is not one of: {', '.join(filter(None, parameter.enum))}"
-    if "{{" in value:
-        return "it contains two opening braces, which Argo would expand"
+    if problem := substitution_problem(value):
+        return f"it {problem}"
     if parameter.text:
         return parameter.text.problem(value)
-    return "" if len(value) <= 1024 and value.isprintable() else "it must be one line of at most 1024 characters"
+    return "" if len(value) <= 1024 else "it is longer than 1024 characters"

@@ -41,3 +41,7 @@ def by_webhook(where: str, typed: str) -> str:
     except EventRefused as error:
         raise click.BadParameter(error.reason) from error
     return str(fired.workflow["spec"]["arguments"]["parameters"][0]["value"])
+
+
+AWKWARD_TEXT = '$(TIPHYS_WORKFLOW) $$(TIPHYS_WORKFLOW) $$5 $$$ "a" \'b\' `c` \\n \\\\ \\" <&> }} é😀\r\n\tline $( $'
+"""A value that Argo, JSON or the kubelet would change if it were not escaped."""

@@ -30,7 +30,6 @@ def test_printed_and_quoted_names_select_exactly_their_table(kind, name):
         ("shop.%", "'%' outside backticks"),
         ("a.`b", "not closed"),
         ("a.`{{b}}`", "cannot contain '{{'"),
-        ("a.`$(B)`", r"cannot contain '\$\('"),
         ("a.b\nc.d", "cannot contain"),
         ("a.😀", "cannot contain"),
         ("订" * 1001, "at most 1000"),
