@@ -11,6 +11,7 @@ from pathlib import Path
 
 import click
 
+from steps.core.terminal import EscapingStream, standard_streams, unescaped
 from steps.core.termination import skip_collection_at_exit
 from tiphys.target import naming_target
 
@@ -153,6 +154,10 @@ def cli(home: Path | None) -> None:
 
     To try it locally, run `tiphys demo`. It does not need Docker or root.
     """
+    context = click.get_current_context()
+    if context.invoked_subcommand in GROUPS["Local platform"]:
+        # These commands draw their own displays, and show nothing that others have written.
+        context.with_resource(standard_streams(unescaped))
     if home is not None:
         folder = home.expanduser().absolute()
         os.environ["TIPHYS_HOME"] = str(folder)
@@ -164,7 +169,8 @@ def main(argv: Sequence[str] | None = None) -> None:
     """Run the CLI with `argv`, or with the process's arguments if it is None."""
     skip_collection_at_exit()
     try:
-        cli.main(args=list(argv) if argv is not None else None, prog_name="tiphys")
+        with standard_streams(EscapingStream):
+            cli.main(args=list(argv) if argv is not None else None, prog_name="tiphys")
     except BrokenPipeError:
         # The reader (such as `head`) closed the pipe, which is not an error.
         sys.stderr.close()

@@ -52,6 +52,7 @@ from steps.core.parameters import (
     describe,
 )
 from steps.core.runbook import declarations
+from steps.core.terminal import escape_controls
 
 INPUTS = "/tmp/inputs"
 SCRATCH_VOLUME = "tiphys-scratch"
@@ -285,7 +286,7 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
     except Exception as error:
         _record_reason(f"{type(error).__name__}: {error}")
         log("step-crashed", error=type(error).__name__, message=str(error))
-        traceback.print_exc()
+        sys.stderr.write(escape_controls(traceback.format_exc()))
         sys.exit(1)
     outputs, entries = _conclude(command, values, outputs)
     write_outputs(outputs)
@@ -325,7 +326,7 @@ def _correction(error: str) -> advice.Advice:
 
 
 def _one_line(reason: str) -> str:
-    line = " ".join(reason.split())
+    line = escape_controls(" ".join(reason.split()))
     return f"{line[:MAX_REASON_LENGTH]}..." if len(line) > MAX_REASON_LENGTH else line
 
 
@@ -368,7 +369,7 @@ def exit_with_error(error: StepError, seconds: float = 0.0) -> NoReturn:
     }
     log("step-failed", **{**failure, **printable_outputs(error.outputs), **failure})
     if not sys.stderr.isatty():
-        click.echo(f"Error: {error}", err=True)
+        click.echo(escape_controls(f"Error: {error}"), err=True)
     sys.exit(error.exit_code)
 
 

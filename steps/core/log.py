@@ -14,6 +14,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from steps.core.terminal import escape_controls, unescaped
+
 SLOWEST = 30.0
 """Maximum interval between progress reports, in seconds."""
 
@@ -53,8 +55,8 @@ def log(event: str, **fields: Any) -> None:
     if sys.stderr.isatty():
         if _state["bar"]:
             # Erase the progress bar before printing. The next progress update redraws the bar below the log line.
-            print("\r\x1b[K", end="", file=sys.stderr)
-        details = "  ".join(f"{key}={value}" for key, value in fields.items())
+            print("\r\x1b[K", end="", file=unescaped(sys.stderr))
+        details = "  ".join(escape_controls(f"{key}={value}") for key, value in fields.items())
         alert = "" if level == "info" else f"{level.upper()} "
         print(f"{datetime.now():%H:%M:%S} {alert + event:<28} {details}", file=sys.stderr, flush=True)
         return
@@ -116,10 +118,11 @@ class Progress:
         if sys.stderr.isatty():
             _state["bar"] = self.what
             bar = ("█" * int(percent / 4)).ljust(25, "·")
+            title = escape_controls(self.what)
             print(
-                f"\r{self.what[:24]:<24} {bar} {int(percent):3d}%  {rate:,.0f} {self.unit}/s  ETA {eta:3.0f} s ",
+                f"\r{title[:24]:<24} {bar} {int(percent):3d}%  {rate:,.0f} {self.unit}/s  ETA {eta:3.0f} s ",
                 end="",
-                file=sys.stderr,
+                file=unescaped(sys.stderr),
                 flush=True,
             )
             return

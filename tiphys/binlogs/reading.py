@@ -23,6 +23,7 @@ from steps.backups.encryption import Keyring
 from steps.clients.mysql.gtid import Gtid
 from steps.clients.mysql.tokens import Name
 from steps.clients.s3.bucket import Bucket
+from steps.core.terminal import unescaped
 from tiphys.binlogs.ddl_log import DdlLog, Place
 from tiphys.binlogs.definitions import Definitions
 from tiphys.binlogs.filters import ROW_KINDS
@@ -240,7 +241,9 @@ class ArchiveReader:
             numbers, quiet = range(first, last + 1), not sys.stderr.isatty()
             with (
                 closing(fetch_pieces(extent.archive, numbers, overlaps)) as fetched,
-                click.progressbar(fetched, len(numbers), label="Reading", file=sys.stderr, hidden=quiet) as bar,
+                click.progressbar(
+                    fetched, len(numbers), label="Reading", file=unescaped(sys.stderr), hidden=quiet
+                ) as bar,
             ):
                 for item in bar:
                     if isinstance(item, DamagedArchive):

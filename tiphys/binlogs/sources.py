@@ -17,6 +17,7 @@ from steps.clients.mysql.tokens import Name
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.policy.own_keys import effective_labels
 from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.core.terminal import unescaped
 from tiphys.binlogs.cascades import CascadeWarnings
 from tiphys.binlogs.ddl_log import Place
 from tiphys.binlogs.definitions import Definitions
@@ -138,7 +139,7 @@ class Sources:
         with (
             closing(member.read(start, member.executed)) as transactions,
             click.progressbar(
-                transactions, count, label="Reading", file=sys.stderr, hidden=quiet, update_min_steps=1000
+                transactions, count, label="Reading", file=unescaped(sys.stderr), hidden=quiet, update_min_steps=1000
             ) as bar,
         ):
             for transaction, reader in bar:

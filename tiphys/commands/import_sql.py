@@ -8,6 +8,7 @@ from pathlib import Path
 import click
 
 from steps.clients.kube.workflows import instance_labels
+from steps.core.terminal import unescaped
 from tiphys.argo.arguments import workflow
 from tiphys.clients.cluster import Cluster
 from tiphys.commands.backups import endpoint_option
@@ -58,7 +59,9 @@ def import_command(
     labels = {"tiphys.dev/trigger": "submit", **instance_labels(cluster.template(TEMPLATE))}
     keyring = read_keyring(cluster, "the upload must be encrypted", optional=True)
     with bucket_of(cluster, endpoint) as bucket:
-        with click.progressbar(length=2 * file.stat().st_size, label="Checking and uploading", file=sys.stderr) as bar:
+        with click.progressbar(
+            length=2 * file.stat().st_size, label="Checking and uploading", file=unescaped(sys.stderr)
+        ) as bar:
             key = upload_file(bucket, sql_text(file, bar.update), keyring)
         try:
             manifest = workflow(TEMPLATE, {**parameters, "file": key}, name=None, labels=labels)

@@ -9,6 +9,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
+from steps.core.terminal import unescaped
 from tiphys.commands.install_options import (
     installation_options,
     instance_option,
@@ -369,11 +370,11 @@ def progress_bar(title: str, total: int) -> Any:
 
         def report(done: int, total_now: int) -> None:
             if is_terminal:
-                click.echo(f"\r\033[K{title}: {done} of {total_now}", nl=False, err=True)
+                click.echo(f"\r\033[K{title}: {done} of {total_now}", unescaped(sys.stderr), nl=False)
 
         yield report
         if is_terminal:
-            click.echo("\r\033[K", nl=False, err=True)
+            click.echo("\r\033[K", unescaped(sys.stderr), nl=False)
 
     return manager()
 

@@ -16,6 +16,7 @@ import click
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import instance_labels
 from steps.core.polling import poll
+from steps.core.terminal import escape_controls, unescaped
 from tiphys.argo.arguments import declared, errors_by_rules, scheduled, workflow
 from tiphys.argo.nodes import phase_of
 from tiphys.clients.cluster import Cluster, address, is_internal
@@ -281,7 +282,8 @@ def logs(cluster: Cluster, name: str, following: bool, step: str | None, raw: bo
     from tiphys.runs.logs import follow_logs, print_logs
 
     def write(step_name: str, line: str) -> None:
-        click.echo(line if raw else f"{click.style(step_name, fg='cyan')} {readable(line)}")
+        label = "" if raw else f"{click.style(escape_controls(step_name), fg='cyan')} "
+        click.echo(label + escape_controls(line if raw else readable(line)), unescaped(sys.stdout))
 
     (follow_logs if following else print_logs)(cluster, name, step, write)
 
@@ -446,13 +448,11 @@ def _follow(
 
 
 def _print_summary(run: Object, leave_out: Sequence[str] = (), verbose: bool = True) -> None:
-    from rich.console import Console
-
-    from tiphys.runs.following import summary
+    from tiphys.runs.following import EscapingConsole, summary
     from tiphys.runs.results import result
     from tiphys.runs.sentences import result_sentence
 
-    console = Console(soft_wrap=True, highlight=False)
+    console = EscapingConsole(file=unescaped(sys.stdout), soft_wrap=True, highlight=False)
     is_for_person = sys.stdout.isatty() and not verbose
     if not (is_for_person or verbose) and (sentence := result_sentence(run)):
         click.echo("\n".join(fitted(sentence, indent=0)), err=True)

@@ -25,6 +25,7 @@ from steps.cluster.model.resource import Cluster as InnoDBCluster
 from steps.cluster.state.activity.model import MemberActivity, Session
 from steps.cluster.state.activity.read import PodAddress, activity_session, query_activity, within_limit
 from steps.core import advice
+from steps.core.terminal import standard_streams, unescaped
 from steps.core.text import wrapped
 from steps.core.threads import map_in_threads
 from tiphys.clients.cluster import Cluster, safe
@@ -71,7 +72,8 @@ def sessions(cluster: Cluster, name: str, watch: bool, as_json: bool, show_value
             click.echo(json.dumps(_document(members, findings, cures), indent=None if watch else 2))
             return members
         if watch and sys.stdout.isatty():
-            click.clear()
+            with standard_streams(unescaped):
+                click.clear()
         heading = f"Sessions of {name} at {datetime.now(UTC):%H:%M:%S} UTC"
         click.echo("\n".join([heading, "", *screen(members), "", *_conclusion(members, findings, cures)]))
         return members

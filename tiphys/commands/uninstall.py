@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from steps.core.terminal import unescaped
 from tiphys.commands.install import refuse_local
 from tiphys.commands.install_options import installation_options, refuse_other_options
 from tiphys.errors import ToolError
@@ -79,7 +80,7 @@ def uninstall(  # noqa: C901
     try:
         remaining = remove.execute(kube, removal, seconds=timeout, report=_print_action)
     finally:
-        click.echo(CLEAR if sys.stdout.isatty() else "", nl=False)
+        click.echo(CLEAR if sys.stdout.isatty() else "", unescaped(sys.stdout), nl=False)
     click.echo(f"Removed {summary}.")
     if removal.namespace is None:
         click.echo(
@@ -122,4 +123,5 @@ def _revoke(kube: Kube, *, dry_run: bool, force: bool) -> None:
 def _print_action(action: str, name: str) -> None:
     is_terminal = sys.stdout.isatty()
     # On a terminal, each waiting message overwrites the previous one.
-    click.echo(f"{CLEAR if is_terminal else ''}{action:<9} {name}", nl=not (is_terminal and action == "waiting"))
+    click.echo(CLEAR if is_terminal else "", unescaped(sys.stdout), nl=False)
+    click.echo(f"{action:<9} {name}", nl=not (is_terminal and action == "waiting"))
