@@ -5,15 +5,16 @@ from __future__ import annotations
 import math
 import sys
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from textwrap import shorten, wrap
 from typing import Any, Protocol
 
-from rich.console import Console
+from rich.console import Console, ConsoleOptions, RenderableType
 from rich.constrain import Constrain
 from rich.live import Live
+from rich.segment import Segment
 from rich.text import Text
 from rich.tree import Tree
 
@@ -22,6 +23,7 @@ from steps.clients.kube.failures import NOTIFY, next_of
 from steps.clients.kube.workflows import OVER
 from steps.core import advice
 from steps.core.polling import poll
+from steps.core.terminal import escape_controls, unescaped
 from steps.core.timestamps import parse_time
 from tiphys.argo.nodes import (
     Row,
@@ -152,12 +154,20 @@ def _headline(workflow: Object, steps: list[Row]) -> str:
     return readable_message(workflow, str((workflow.get("status") or {}).get("message") or ""))
 
 
+class EscapingConsole(Console):
+    """A console that escapes the control characters in a text, but keeps its own colors and cursor movements."""
+
+    def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
+        for segment in super().render(renderable, options):
+            yield segment if segment.control else Segment(escape_controls(segment.text), segment.style)
+
+
 class LiveTree:
     """Displays a run as a continuously updated tree on the terminal."""
 
     def __init__(self, verbose: bool = True) -> None:
         self._verbose = verbose
-        self._console = Console(stderr=True)
+        self._console = EscapingConsole(file=unescaped(sys.stderr))
         self._live = Live(console=self._console, refresh_per_second=8, transient=False)
         self._live.start()
 
