@@ -82,7 +82,8 @@ class Declaration:
             It may return a sentence about the result, which is added to the error of a failed change.
         rollback_seconds: Time that the rollback may take. `reap` runs slow rollbacks last.
         dry_run: Description of what `dry-run=true` does, or empty if the runbook has no such parameter.
-        approval: Whether the runbook's own preflight asks for approval on a production cluster.
+        approval: Whether the runbook's own preflight asks for approval on a production cluster. The working step of a
+            built-in runbook then refuses such a cluster without one.
         account: ServiceAccount of the steps.
         webhook: Parameters that external callers may set, or None if they may not start the runbook.
         narrowed: The parameters in `webhook` that accept fewer values than in a manual run.
@@ -93,6 +94,7 @@ class Declaration:
         during_move: Whether it may change data or disrupt servers while the cluster moves in from another server.
         never_ends: Whether a schedule keeps a run of it going. Such a run does not prevent an uninstallation.
         on_standby: Whether it may run on a standby or a demoted cluster. Otherwise, its steps refuse one.
+        approval_option: A boolean option of the working step. If it is false, `approval` does not apply.
     """
 
     name: str
@@ -115,6 +117,7 @@ class Declaration:
     during_move: bool = False
     never_ends: bool = False
     on_standby: bool = False
+    approval_option: str = ""
 
     @property
     def needs_approval(self) -> bool:

@@ -6,9 +6,10 @@ from collections.abc import Iterable, Mapping
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import arguments_of, instance_labels, is_over, nodes_of
+from steps.cluster.model.labels import TRIGGER_LABEL as TRIGGER_LABEL
 from steps.core.parameters import spelling
 
-TRIGGER_LABEL, CLUSTER_LABEL, TEMPLATE_LABEL = "tiphys.dev/trigger", "tiphys.dev/cluster", "tiphys.dev/template"
+CLUSTER_LABEL, TEMPLATE_LABEL = "tiphys.dev/cluster", "tiphys.dev/template"
 PUBLIC_LABEL = "tiphys.dev/public"
 """Label of the runbooks that people start, and of their runs."""
 TTL = {"secondsAfterSuccess": 7 * 86400, "secondsAfterFailure": 30 * 86400}

@@ -33,7 +33,6 @@ from workflows.building.containers import add_variables, has_target, internal_ou
 
 _APPROVED_AT, _CAN_ASK = "approved-at", "can-ask"
 _ENVIRONMENT = {
-    CAN_ASK: f"{{{{inputs.parameters.{_CAN_ASK}}}}}",
     APPROVED_AT: f"{{{{=workflow.outputs?.parameters?.['{_APPROVED_AT}'] ?? ''}}}}",
     RUN_SECONDS: "{{workflow.duration}}",
     approved_plan.VARIABLE: internal_value(approved_plan.APPROVED),
@@ -73,7 +72,7 @@ def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
             spec.entrypoint = entry.name
         _ask_first(templates, entry)
     for template in checked:
-        _add_check(template)
+        _add_check(template, can_ask=template.name in _asking(templates))
     for template in planning:
         _add_output(template, internal_output(approved_plan.REQUESTED))
     if answer := templates.get(str(drill_approval.name)):
@@ -110,9 +109,18 @@ def _approval_templates(name: str, working: Template) -> Templates:
     return {str(template.name): template for template in built}
 
 
-def _add_check(template: Template) -> None:
+def _asking(templates: Templates) -> Iterator[str | None]:
+    """Yield the names of the templates that some step allows to ask for the form."""
+    for step in (step for each in templates.values() for group in each.steps or [] for step in group.root):
+        if any(each.name == _CAN_ASK for each in (step.arguments and step.arguments.parameters) or []):
+            yield step.template
+
+
+def _add_check(template: Template, *, can_ask: bool) -> None:
     assert template.inputs
-    add_variables(template, _ENVIRONMENT)
+    # The submitter sets an entrypoint's inputs, so a step that never asks by itself must not depend on this one.
+    value = f"{{{{inputs.parameters.{_CAN_ASK}}}}}" if can_ask else "false"
+    add_variables(template, {CAN_ASK: value, **_ENVIRONMENT})
     template.inputs.parameters = [*(template.inputs.parameters or []), Parameter(name=_CAN_ASK, value="false")]
     _add_output(template, Parameter(name=ASKS, value_from=ValueFrom(path=f"{OUTPUTS}/{ASKS}", default="false")))
 

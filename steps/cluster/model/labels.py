@@ -22,3 +22,5 @@ If deploy-cluster runs later in the same workflow, it treats the existing cluste
 
 INTERNAL_LABEL = "tiphys.dev/internal"
 """Label that hides a template from users and from external callers."""
+TRIGGER_LABEL = "tiphys.dev/trigger"
+"""Label of a run that names what has started it."""

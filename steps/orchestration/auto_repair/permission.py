@@ -18,14 +18,7 @@ from steps.core.documents import lookup
 from steps.core.runbook import declarations
 from steps.orchestration.incidents.own_runs import DRAIN, active_run
 from steps.orchestration.incidents.targets import why_excluded
-from steps.orchestration.manifest import TRIGGER_LABEL, step_nodes, unfinished_runs
-
-
-def is_automatic(kube: Kube, workflow: str) -> bool:
-    """Return whether auto-repair has started a run. The mark is a label, which the caller of a webhook cannot set."""
-    return (
-        bool(workflow) and lookup(kube.find("workflows", workflow), "metadata", "labels", TRIGGER_LABEL) == AUTO_REPAIR
-    )
+from steps.orchestration.manifest import step_nodes, unfinished_runs
 
 
 def automatic_refusals(kube: Kube, name: str, runbook: str, own_run: str = "") -> list[str]:

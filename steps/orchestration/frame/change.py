@@ -31,8 +31,9 @@ from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.move_record import active_move, move_refusals
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import AWAITS_APPROVAL, Approval, Asks
-from steps.cluster.model.policy.auto_repair import CURES, RepairPolicy
+from steps.cluster.model.policy.auto_repair import CURES, RepairPolicy, is_automatic
 from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.policy.protection import require_approval
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.operations.event_handover import keeping_events
@@ -52,7 +53,7 @@ from steps.core.outputs import reporting_unchanged
 from steps.core.runbook import Declaration, declarations
 from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.core.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
-from steps.orchestration.auto_repair.permission import automatic_refusals, is_automatic
+from steps.orchestration.auto_repair.permission import automatic_refusals
 from steps.orchestration.frame.result import complete_summary
 from steps.orchestration.frame.signatures import found_is_optional
 from steps.orchestration.rollback.custom import with_rollback_mark
@@ -301,6 +302,8 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             return ""
         if plan.nothing_to_do:
             return plan.nothing_to_do
+        if self.always_asks:
+            require_approval(self.options.namespace)
         approval = Approval.of_change(self.options)
         if approval.is_needed:
             return self._request_approval(approval, plan)

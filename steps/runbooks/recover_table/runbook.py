@@ -13,6 +13,7 @@ RUNBOOK = Declaration(
     rollback="steps.runbooks.recover_table.cleanup:remove_recovery",
     dry_run=PREFLIGHT,
     approval=True,
+    approval_option="replace",
     account="tiphys-verifications",
     webhook=("cluster", "tables", "until", "until-gtid", "before-gtid", "skip-gtid", "backup", "dry-run"),
     narrowed={"tables": PATTERNS.for_webhooks},

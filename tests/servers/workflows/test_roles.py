@@ -35,6 +35,7 @@ REBUILDS = "tiphys-rebuilds"
 SET_RESOURCES = "tiphys-resources"
 ACCOUNTS_BY_MODULE = {
     "cluster/operations/repair/actions.py": ["tiphys-repairs", REAP],
+    "cluster/model/policy/auto_repair.py": [RUNBOOKS, "tiphys-repairs", "tiphys-resizes"],
     "orchestration/auto_repair/permission.py": [RUNBOOKS, "tiphys-repairs", "tiphys-resizes"],
     "orchestration/auto_repair/start.py": [RUNBOOKS, "tiphys-alerts"],
     "migration/ending.py": [RUNBOOKS, VERIFICATIONS, REAP],

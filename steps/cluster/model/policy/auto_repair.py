@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.cluster.model.resource import Cluster
+from steps.core.documents import lookup
 from steps.core.parameters import spelling
 
 AUTO_REPAIR = "auto-repair"
@@ -43,3 +46,10 @@ class RepairPolicy:
     @property
     def is_requested(self) -> bool:
         return bool(self.runbooks or self.problems)
+
+
+def is_automatic(kube: Kube, workflow: str) -> bool:
+    """Return whether auto-repair has started a run. The mark is a label, which the caller of a webhook cannot set."""
+    return (
+        bool(workflow) and lookup(kube.find("workflows", workflow), "metadata", "labels", TRIGGER_LABEL) == AUTO_REPAIR
+    )

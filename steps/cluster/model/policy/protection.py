@@ -1,4 +1,4 @@
-"""The check that a step makes before it changes a cluster: a protected cluster needs an approval.
+"""The check that a step makes before it changes a cluster: a protected or production cluster needs an approval.
 
 :mod:`workflows.building.protection` sets the environment variables, and shows the approval form if a step asks for it.
 """
@@ -13,12 +13,16 @@ from typing import Any
 
 from steps.cluster.model import client
 from steps.cluster.model.policy import answered_run
-from steps.cluster.model.policy.declaration import PROTECTED
+from steps.cluster.model.policy.auto_repair import CURES, is_automatic
+from steps.cluster.model.policy.declaration import ENVIRONMENT, PROTECTED
 from steps.cluster.model.policy.declared import read_declarations
+from steps.cluster.model.policy.production import is_production
 from steps.cluster.model.resource import Cluster
+from steps.core.declare import RUNBOOK
 from steps.core.errors import Refused
 from steps.core.log import log
 from steps.core.outputs import write_output
+from steps.core.runbook import declarations
 from steps.core.timestamps import parse_time
 
 CAN_ASK = "TIPHYS_CAN_ASK"
@@ -45,9 +49,9 @@ def stops_for_approval(values: Mapping[str, Any], outputs: Any) -> bool:
         outputs: The step's return type. If the step stops, its boolean outputs are false, for use in `when` conditions.
 
     Raises:
-        Refused: The cluster is protected, the run has no valid approval, and the template cannot ask for one here.
+        Refused: The run needs an approval but has no valid one, and the template cannot ask for one here.
     """
-    if values.get("dry_run") or not _asks(values["namespace"], values["cluster"]):
+    if values.get("dry_run") or not _asks(values):
         return False
     for field in dataclasses.fields(outputs) if dataclasses.is_dataclass(outputs) else ():
         if field.type in (bool, "bool"):
@@ -57,26 +61,57 @@ def stops_for_approval(values: Mapping[str, Any], outputs: Any) -> bool:
 
 def asks_for_approval(namespace: str, cluster: str) -> bool:
     """Like :func:`stops_for_approval`, for a step that has made its plan and writes its own outputs."""
-    return os.environ.get(CAN_ASK) == "true" and _asks(namespace, cluster)
+    return os.environ.get(CAN_ASK) == "true" and _asks({"namespace": namespace, "cluster": cluster})
 
 
-def _asks(namespace: str, cluster: str) -> bool:
-    run = os.environ.get("TIPHYS_WORKFLOW", "")
-    approved_at = parse_time(os.environ.get(APPROVED_AT, ""))
-    if approved_at:
-        # Some runbooks also ask on a cluster that is not protected.
-        answered_run.require(run, namespace)
-    kube = client.connect(namespace)
+def require_approval(namespace: str) -> None:
+    """Raise Refused if a change whose preflight asks on every cluster has no approval."""
+    if os.environ.get(CAN_ASK) == "false":
+        _lacks_approval(namespace, "this change asks on every cluster")
+
+
+def _asks(values: Mapping[str, Any]) -> bool:
+    namespace = values["namespace"]
+    if parse_time(os.environ.get(APPROVED_AT, "")):
+        # Some runbooks ask on every cluster.
+        answered_run.require(os.environ.get("TIPHYS_WORKFLOW", ""), namespace)
+    why = _reason_for_approval(client.connect(namespace), values)
+    return bool(why) and _lacks_approval(namespace, why)
+
+
+def _reason_for_approval(kube: client.Kube, values: Mapping[str, Any]) -> str:
+    cluster = values["cluster"]
     # Check a cluster that does not exist yet too, so that a restore asks before it creates a declared cluster.
     resource = kube.find_cluster(cluster) or Cluster({"metadata": {"name": cluster}})
-    if not (declarations := read_declarations(kube)).may_protect(resource):
+    declared = read_declarations(kube)
+    problem = declared.problem(cluster)
+    if declared.error:
+        return f"cluster {cluster} may be protected ({problem})"
+    if declared.may_protect(resource):
+        return f"cluster {cluster} is protected ({PROTECTED})"
+    if not _asks_in_production(kube, values):
+        return ""
+    if is_production(declared.apply(resource).labels):
+        return f"cluster {cluster} is a production cluster ({ENVIRONMENT})"
+    return f"cluster {cluster} may be a production cluster ({problem})" if problem else ""
+
+
+def _asks_in_production(kube: client.Kube, values: Mapping[str, Any]) -> bool:
+    runbook = declarations().get(os.environ.get(RUNBOOK, ""))
+    if runbook is None or not runbook.approval:
         return False
+    if runbook.name in CURES and is_automatic(kube, os.environ.get("TIPHYS_WORKFLOW", "")):
+        return False  # The frame holds such a run to the repairs that the cluster has opted in to.
+    return bool(values.get(runbook.approval_option, True))
+
+
+def _lacks_approval(namespace: str, why: str) -> bool:
+    """Return False if the run has a valid approval. Otherwise ask for one, or raise Refused if the step cannot."""
+    run = os.environ.get("TIPHYS_WORKFLOW", "")
+    approved_at = parse_time(os.environ.get(APPROVED_AT, ""))
     started = datetime.now(UTC) - timedelta(seconds=float(os.environ.get(RUN_SECONDS) or 0))
     if approved_at and started - approved_at <= VALIDITY:
         return False
-    why = f"cluster {cluster} is protected ({PROTECTED})"
-    if declarations.error:
-        why = f"cluster {cluster} may be protected ({declarations.problem(cluster)})"
     why += f", and the approval of {approved_at:%F %T} UTC has expired" if approved_at else ", and needs an approval"
     if os.environ.get(CAN_ASK) != "true":
         advice = "submit the runbook again with its default entrypoint, using `tiphys submit` or the Argo UI"

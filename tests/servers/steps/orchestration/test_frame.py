@@ -183,6 +183,12 @@ def test_approval_covers_only_the_plan_that_was_shown(kube, run, color_meanwhile
     assert (color_of(kube), holders(kube)) == (color, [])
 
 
+def test_change_that_always_asks_is_refused_without_an_approval(kube, run, monkeypatch):
+    monkeypatch.setattr(Change, "always_asks", True)
+    assert run(**{protection.CAN_ASK: "false"}).exit_code == 10 and color_of(kube) == "red"
+    assert run(**{protection.CAN_ASK: "false", protection.APPROVED_AT: cluster_lock.now()}).exit_code == 0
+
+
 def test_new_run_that_a_refusal_after_an_approval_advises_succeeds(kube, run):
     def approval():
         asked = run(**{protection.CAN_ASK: "true"}).outputs

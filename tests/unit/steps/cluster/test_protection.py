@@ -11,8 +11,9 @@ from steps import cli
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.workflows import outputs_of, resume_patch, suspended_nodes
 from steps.cluster.model import client, resource
+from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.cluster.model.policy import answered_run, protection
-from steps.cluster.model.policy.declaration import PROTECTED
+from steps.cluster.model.policy.declaration import ENVIRONMENT, PROTECTED
 from steps.core.declare import StepCommand
 from steps.core.errors import Refused
 from steps.core.runbook import declarations
@@ -35,6 +36,7 @@ class Cluster:
         self.monkeypatch, self.folder = monkeypatch, folder
         self.metadata: dict[str, Any] = {"name": "shop", "labels": {PROTECTED: "on"}}
         self.exists = True
+        self.trigger = "cli"
         self.declared: dict[str, str] | None = {}
         self.pods: list[str] = []
         self.worked: list[str] = []
@@ -46,16 +48,18 @@ class Cluster:
         return resource.Cluster(metadata=self.metadata) if self.exists else None
 
     def find(self, kind: str, name: str) -> dict[str, Any] | None:
+        if kind == "workflows":
+            return {"metadata": {"labels": {TRIGGER_LABEL: self.trigger}}}
         if self.declared is None:
             raise Forbidden("access denied")
         return {"data": self.declared}
 
-    def check(self, environment: dict[str, str], *, dry_run: bool = False, outputs: Any = None) -> dict[str, str]:
+    def check(self, environment: dict[str, str], *, outputs: Any = None, **options: bool) -> dict[str, str]:
         """Run the check, and return the outputs that it wrote. They are empty if the step may do its work."""
         folder = self.folder / str(len(list(self.folder.iterdir())))
         for name, value in {**environment, "STEP_OUTPUTS": str(folder)}.items():
             self.monkeypatch.setenv(name, value)
-        stops = protection.stops_for_approval({"namespace": "tiphys", "cluster": "shop", "dry_run": dry_run}, outputs)
+        stops = protection.stops_for_approval({"namespace": "tiphys", "cluster": "shop", **options}, outputs)
         return {file.name: file.read_text() for file in folder.iterdir()} if stops else {}
 
     def check_answer(self, environment: dict[str, str]) -> dict[str, str]:
@@ -72,8 +76,9 @@ class Cluster:
         if protection.CAN_ASK in environment:
             command = cli.main.get_command(None, name)
             assert isinstance(command, StepCommand)
+            options = {"dry_run": "--dry-run=true" in arguments, "replace": "--replace=true" in arguments}
             try:
-                if asked := self.check(environment, dry_run="--dry-run=true" in arguments, outputs=command.outputs):
+                if asked := self.check(environment, outputs=command.outputs, **options):
                     return End(0, asked)
             except Refused as error:
                 self.refusals.append(str(error))
@@ -191,6 +196,47 @@ def test_other_entrypoint_is_refused(cluster: Cluster, name: str, entrypoint: st
     assert cluster.submit(name, entrypoint, claim_uid="1", errant_gtids="").phase == "Failed"
     assert cluster.worked == []
     assert "with its default entrypoint" in cluster.refusals[0]
+
+
+def enter_at_working_step(cluster, name, **values):
+    [working] = [each for each in built(name)["spec"]["templates"] if protection.CAN_ASK in str(each)]
+    inputs = {each["name"]: "shop" for each in working["inputs"]["parameters"] if "valueFrom" not in each}
+    return cluster.submit(name, working["name"], **inputs | {"can-ask": "true", "replace": "true"} | values)
+
+
+@pytest.mark.parametrize("name", OWN_GATES)
+def test_working_step_needs_the_approval_in_production(cluster, name):
+    cluster.metadata["labels"] = {ENVIRONMENT: "production"}
+    assert enter_at_working_step(cluster, name).phase == "Failed"
+    [refusal] = cluster.refusals  # The exit handler is not refused.
+    assert cluster.worked == [] and "is a production cluster" in refusal
+    assert answer(cluster.submit(name, dry_run="false", replace="true"), "YES").phase == "Succeeded"
+    assert len(cluster.worked) == 1
+
+
+@pytest.mark.parametrize(
+    ("name", "labels", "trigger", "works"),
+    [
+        ("end-sessions", "environment: test", "cli", True),
+        ("end-sessions", "environment: production", "auto-repair", False),
+        ("end-sessions", "environment: unknown", "cli", False),
+        ("recover-table", "environment: production", "cli", True),
+        ("recover-table", "protected: on", "cli", False),
+        ("repair-cluster", "environment: production", "auto-repair", True),
+        ("repair-cluster", "protected: on", "auto-repair", False),
+    ],
+)
+def test_working_step_has_the_exceptions_of_its_preflight(cluster, name, labels, trigger, works):
+    cluster.metadata["labels"] = {}
+    cluster.declared = {"shop": f"labels: {{{labels}}}"}
+    cluster.trigger = trigger
+    enter_at_working_step(cluster, name, replace="false")
+    assert (bool(cluster.worked), bool(cluster.refusals)) == (works, not works)
+
+
+@pytest.mark.parametrize("name", [name for name, each in declarations().items() if each.approval_option])
+def test_approval_option_is_an_option_of_the_working_step(name):
+    assert declarations()[name].approval_option in [each.name for each in cli.main.get_command(None, name).params]
 
 
 def test_late_retry_asks_again_or_is_refused_with_the_command(cluster: Cluster) -> None:
