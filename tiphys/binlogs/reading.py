@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from datetime import datetime
 from functools import cached_property, partial
 from pathlib import Path
@@ -14,11 +14,14 @@ from tempfile import TemporaryDirectory
 import click
 
 from steps.backups.binlogs.archive.bundles import Fetched
+from steps.backups.binlogs.archive.commit_times import own_time, steps_back
 from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive, Piece, iso
 from steps.backups.binlogs.archive.incomplete import lenient_archives_of
 from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.piece_file import open_file, open_piece
 from steps.backups.binlogs.archive.prefetch import fetch_pieces
+from steps.backups.binlogs.time_search import TimeSearch
+from steps.backups.catalog.listing import finished_backups
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.gtid import Gtid
 from steps.clients.mysql.tokens import Name
@@ -37,6 +40,8 @@ from tiphys.clients.keyring import read_keyring
 from tiphys.errors import ToolError
 
 HOW_TO_ARCHIVE = 'To archive a cluster\'s binlogs, add the label tiphys.dev/binlogs: "on".'
+_LONG_SEARCH_PIECES = 1000
+"""Number of extra pieces from which it pays to read the backups, in order to limit a search."""
 
 
 def archived_clusters(bucket: Bucket, namespace: str) -> list[str]:
@@ -67,6 +72,7 @@ class ArchiveReader:
         begin: The earliest time that the archive covers.
         end: The latest time that the archive covers.
         damage: Errors for the unreadable objects found so far.
+        disorder: A warning about the first jump of the commit times that the last search passed, if any.
         fallback: Looks up the column names that the current history and the backups lack.
     """
 
@@ -87,6 +93,8 @@ class ArchiveReader:
             extent.archive.history.id: Definitions(DdlLog(extent, self._keyring_for), lambda: self._keyring, live)
             for extent in extents
         }
+        self.disorder: list[str] = []
+        self._bucket = bucket
         self.fallback: LayoutFinder | None = None
         self.begin = min(extent.begin for extent in extents)
         self.end = max(extent.complete_until for extent in extents)
@@ -107,7 +115,7 @@ class ArchiveReader:
         ]
 
     def overlaps(self, window: Window) -> bool:
-        return any(extent.begin <= window.end and window.begin <= extent.complete_until for extent in self._extents)
+        return any(extent.begin <= window.end and window.begin <= _latest_date(extent) for extent in self._extents)
 
     def has(self, gtid: Gtid, committed: datetime | None = None) -> bool:
         """Return whether a transaction is archived. Its commit time excludes the histories that had ended by then."""
@@ -116,7 +124,7 @@ class ArchiveReader:
             and gtid not in extent.first.before
             and not any(gtid in gap.gtids for gap in extent.last.gaps)
             for extent in self._extents
-            if committed is None or committed <= extent.complete_until
+            if committed is None or committed <= _latest_date(extent)
         )
 
     def search(self, window: Window, found: Callable[[Summary], None], rows: RowSearch | None = None) -> None:
@@ -218,7 +226,7 @@ class ArchiveReader:
 
     def _overlapping(self, window: Window) -> list[Extent]:
         extents = [
-            extent for extent in self._extents if extent.begin <= window.end and window.begin <= extent.complete_until
+            extent for extent in self._extents if extent.begin <= window.end and window.begin <= _latest_date(extent)
         ]
         if not extents:
             problem = (
@@ -232,13 +240,13 @@ class ArchiveReader:
 
     def _pieces(self, window: Window) -> Iterator[tuple[Archive, Fetched]]:
         def overlaps(piece: Piece) -> bool:
-            return bool(piece.first_commit and piece.first_commit <= window.end and piece.newest >= window.begin)
+            return bool(piece.first_commit and piece.first_commit <= window.end and own_time(piece) >= window.begin)
 
+        self.disorder = []
         for extent in self._overlapping(window):
-            # Include the last binlog file before the time range, so that a damaged manifest there is reported.
-            first = max(extent.find(lambda piece: piece.newest >= window.begin) - 1, extent.first.number)
-            last = min(extent.find(lambda piece: piece.newest > window.end), extent.last.number)
-            numbers, quiet = range(first, last + 1), not sys.stderr.isatty()
+            numbers = self._numbers(extent, window)
+            quiet = not sys.stderr.isatty()
+            previous = None
             with (
                 closing(fetch_pieces(extent.archive, numbers, overlaps)) as fetched,
                 click.progressbar(
@@ -248,8 +256,27 @@ class ArchiveReader:
                 for item in bar:
                     if isinstance(item, DamagedArchive):
                         self.damage.append(str(item))
-                    elif overlaps(item.piece):
+                        continue
+                    if previous and steps_back(previous, item.piece) and not self.disorder:
+                        self.disorder.append(
+                            f"The commit times of {previous.gtids | item.piece.gtids} are out of order. A transaction "
+                            "is listed under its recorded time, so use `tiphys binlogs show` for these."
+                        )
+                    previous = item.piece
+                    if overlaps(item.piece):
                         yield extent.archive, item
+
+    def _numbers(self, extent: Extent, window: Window) -> range:
+        # Include the last binlog file before the time range, so that a damaged manifest there is reported.
+        first = max(extent.find(lambda piece: piece.newest >= window.begin) - 1, extent.first.number)
+        last = min(extent.find(lambda piece: piece.newest > window.end), extent.last.number)
+        furthest = last
+        with suppress(DamagedArchive):
+            furthest = max(last, _last_after_jump(extent, last, window.end))
+        if furthest - last < _LONG_SEARCH_PIECES:
+            return range(first, furthest + 1)
+        limits = TimeSearch(extent, finished_backups(self._bucket)).numbers(window.begin, window.end)
+        return range(max(first, limits.start), min(furthest + 1, max(last + 1, limits.stop)))
 
     def _keyring_for(self, piece: Piece) -> Keyring | None:
         return self._keyring if piece.stored.get("encryption") else None
@@ -257,6 +284,18 @@ class ArchiveReader:
     @cached_property
     def _keyring(self) -> Keyring | None:
         return read_keyring(self._api, "the archive is encrypted")
+
+
+def _latest_date(extent: Extent) -> datetime:
+    return max(extent.complete_until, extent.last.newest)
+
+
+def _last_after_jump(extent: Extent, first_late: int, end: datetime) -> int:
+    """Return the last piece that can be from before `end`, if `first_late` is later only because a clock jumped."""
+    archive = extent.archive
+    jumped_after = archive.piece(first_late - 1).newest if first_late > extent.first.number else archive.history.created
+    jumped_to = archive.piece(first_late).newest
+    return min(extent.find(lambda piece: piece.newest - jumped_to > end - jumped_after), extent.last.number)
 
 
 def has_ddl(summary: Summary) -> bool:

@@ -10,6 +10,7 @@ from functools import cached_property
 
 import click
 
+from steps.backups.binlogs.archive.commit_times import DISORDER, is_ahead
 from steps.backups.mirror.location import Location
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.gtid import Gtid, GtidSet
@@ -36,8 +37,6 @@ from tiphys.errors import ToolError
 
 MAX_LAG = timedelta(minutes=1)
 """An archive that ends longer ago than this is behind."""
-DISORDER = timedelta(seconds=5)
-"""Tolerated difference between the order of the commit times and the order in a binlog."""
 
 
 @contextmanager
@@ -116,11 +115,13 @@ class Sources:
             assert archive
             warnings = archive.warnings(window)
             archive.search(window, found, rows)
+            warnings += archive.disorder
             return warnings + [self._cluster_problem] * bool(self._resource and self._cluster_problem)
         warnings = []
         if archive and archive.overlaps(window):
             warnings = archive.gap_warnings(window)
             archive.search(window, found, rows)
+            warnings += archive.disorder
         member = choose(self._members, lambda member: max(member.begin, begin).timestamp())
         self._search_member(member, Window(begin, end, window.focus), found, rows)
         if member.begin > begin and not (archive and archive.begin <= begin and member.begin <= archive.end):
@@ -144,7 +145,7 @@ class Sources:
         ):
             for transaction, reader in bar:
                 gtid, committed = transaction.gtid, transaction.committed
-                if committed > window.end + DISORDER:
+                if is_ahead(committed, window.end) and not is_ahead(committed, member.now):
                     break
                 if not window.begin <= committed <= window.end or (
                     self._archive and self._archive.has(gtid, committed)

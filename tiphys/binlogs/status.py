@@ -85,6 +85,7 @@ def history_values(extent: Extent, catalog: Catalog, *, newest: bool) -> dict[st
         "parent": history.parent or None,
         "state": state,
         "problem": (status and status.problem) or None,
+        "warning": extent.clock_warning or None,
         "lastSeen": status and iso(status.written),
         "lagSeconds": None if state == "ended" else round(lag),
         "begin": iso(extent.begin),
@@ -105,6 +106,7 @@ def history_lines(extent: Extent, catalog: Catalog, *, newest: bool) -> Iterator
     rows = [
         ("state", state if state == "ended" else f"{state}, {age(extent.complete_until, catalog.at)} behind"),
         ("problem", extent.status.problem if extent.status and state != "ended" else ""),
+        ("warning", extent.clock_warning),
         ("parent", history.parent),
         ("began", f"after a fork {history.begun_by}" if history.begun_by else ""),
         ("forked", str(history.ended_by or "")),
@@ -131,7 +133,7 @@ def _state(extent: Extent, now: datetime, newest: bool) -> str:
     if extent.archive.history.ended_by:
         return "ended"
     status = extent.status
-    last_seen, max_lag = (status.written, status.max_lag_seconds) if status else (extent.last.newest, 0)
+    last_seen, max_lag = (status.written, status.max_lag_seconds) if status else (extent.newest, 0)
     if now - last_seen > timedelta(seconds=max(SILENT_SECONDS, max_lag)):
         return "stopped" if newest else "ended"
     if status is None:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import NamedTuple
 
+from steps.backups.binlogs.archive.commit_times import Commit, Doubt, decisive_pieces, find_stop, own_time
 from steps.backups.binlogs.archive.documents import DamagedArchive, Piece, iso
 from steps.backups.binlogs.archive.history_choice import (
     NothingToReplay,
@@ -22,6 +22,7 @@ from steps.backups.binlogs.archive.piece_file import cipher_of, open_piece
 from steps.backups.binlogs.archive.prefetch import fetch_pieces, open_pieces
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of, is_confirmed, span_of
 from steps.backups.binlogs.member_pieces import MemberPieces
+from steps.backups.binlogs.time_search import TimeSearch
 from steps.backups.catalog.listing import FAIL, Backup
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.encryption import Keyring
@@ -29,6 +30,7 @@ from steps.clients.mysql.binlog.events import BinlogReader
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.clients.s3.bucket import Bucket
+from steps.core.advice import Advice
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log, progress
 
@@ -44,9 +46,20 @@ class NotArchivedYet(Refused):
     """The target is after the end of the archive. A running archiver may still reach it."""
 
 
-class Commit(NamedTuple):
-    gtid: Gtid
-    time: datetime
+class UncertainTime(Refused):
+    """The commit times do not tell where the target is. `doubt` has the commits that may be on either side of it."""
+
+    doubt: Doubt
+
+    def advise(self, repeat: Callable[..., Advice]) -> None:
+        """Advise the same run with a GTID as its target. `repeat` takes a reason and the options to change."""
+        first, last = self.doubt.first, self.doubt.last
+        early = f"This stops before the commit dated {iso(first.time)}. It may lack writes from before the target."
+        late = f"This stops after the commit dated {iso(last.time)}. It may have writes from after the target."
+        self.advice = [
+            repeat(early, until=None, before_gtid=str(first.gtid)),
+            repeat(late, until=None, until_gtid=str(last.gtid)),
+        ]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -125,6 +138,7 @@ def plan_recovery(
     keyring: Keyring | None,
     archives: Sequence[Archive] | None = None,
     cluster_created: datetime | None = None,
+    all_backups: Sequence[Backup] = (),
 ) -> RecoveryPlan:
     """Plan a recovery to `target` from the best backup that precedes it. This is read-only.
 
@@ -132,6 +146,7 @@ def plan_recovery(
         backups: One or more candidate backups of the same cluster name, newest first.
         archives: Candidate histories, newest first. The default is all histories of the cluster name.
         cluster_created: Creation time of the cluster that currently has this name, if known.
+        all_backups: The backups with which commit times are compared. The default is `backups`.
 
     Raises:
         Refused: There is no archive or no backup before the target, or there is a gap or a newer history.
@@ -144,8 +159,7 @@ def plan_recovery(
         check_is_current(extent, archives, backups, cluster_created)
     backups = [candidate for candidate in backups if candidate.name not in extent.archive.history.foreign_backups]
     _check_coverage(extent, backups[0], target)
-    end = min(extent.find(target.is_reached_by), extent.last.number)
-    reached, following = split_at_target(extent, extent.archive.piece(end), target, keyring)
+    end, reached, following = locate_target(extent, target, all_backups or backups, keyring)
     if beyond := target.skip - reached:
         raise Refused.because(
             [f"skip-gtid includes {beyond}, which is after the recovery target. Remove it from skip-gtid"]
@@ -259,6 +273,64 @@ def _first_commit(archive: Archive, number: int, keyring: Keyring | None) -> Com
     with suppress(DamagedArchive):
         return next(commits_of(archive, archive.piece(number), keyring), None)
     return None
+
+
+def locate_target(
+    extent: Extent, target: RecoveryTarget, backups: Sequence[Backup], keyring: Keyring | None
+) -> tuple[int, GtidSet, Commit | None]:
+    """Return the number of the piece with the target, all transactions up to the target, and the next commit.
+
+    Raises:
+        UncertainTime: The commit times around the target are out of order.
+    """
+    if target.until:
+        piece, target = _locate_time(extent, target.until, TimeSearch(extent, backups), keyring)
+    else:
+        piece = extent.archive.piece(min(extent.find(target.is_reached_by), extent.last.number))
+    return piece.number, *split_at_target(extent, piece, target, keyring)
+
+
+def _locate_time(
+    extent: Extent, until: datetime, search: TimeSearch, keyring: Keyring | None
+) -> tuple[Piece, RecoveryTarget]:
+    """Return the piece in which a recovery stops, and the target at which to split that piece."""
+    before = search.before(until)
+    last = search.last_candidate(until)
+    with closing(search.pieces(until, last.number)) as pieces:
+        decisive = decisive_pieces(pieces, until, before)
+        commits = (commit for piece in decisive for commit in _commit_times(extent.archive, piece, keyring))
+        stop = find_stop(commits, until, before, search.after(until))
+    if isinstance(stop, Doubt):
+        raise _uncertain_time(until, stop)
+    if stop is None:
+        is_after_target = not last.file and own_time(last) > until
+        return last, RecoveryTarget(until=until if is_after_target else None)
+    piece = extent.archive.piece(extent.find(lambda piece: stop.gtid in piece.known))
+    # A split by time does not need the file if the whole piece is after the target.
+    return piece, RecoveryTarget(before_gtid=stop.gtid) if piece.gtids & before.gtids else RecoveryTarget(until=until)
+
+
+def _commit_times(archive: Archive, piece: Piece, keyring: Keyring | None) -> list[Commit]:
+    """Fall back to the manifest's times if the file or its key is lost, because the replay may not need that file."""
+    try:
+        return list(commits_of(archive, piece, keyring))
+    except Temporary:
+        raise
+    except StepError:
+        gtids = list(piece.gtids)
+        return [Commit(gtids[0], piece.first_commit or own_time(piece)), Commit(gtids[-1], own_time(piece))]
+
+
+def _uncertain_time(until: datetime, doubt: Doubt) -> UncertainTime:
+    gtid, time = doubt.first
+    problem = (
+        f"the commit times around {iso(until)} are out of order, as after a jump of a server's clock. {gtid} is dated "
+        f"{iso(time)}, but may have been committed before or after the target. Replace `until` with a GTID: "
+        f"before-gtid={gtid} stops before that commit, and `tiphys binlogs list` shows the others"
+    )
+    error = UncertainTime.because([problem])
+    error.doubt = doubt
+    return error
 
 
 def split_at_target(

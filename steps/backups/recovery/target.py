@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
+from steps.backups.binlogs.archive.commit_times import Commit
 from steps.backups.binlogs.archive.documents import DamagedArchive, Piece, iso
 from steps.backups.binlogs.archive.history_choice import NothingToReplay, check_unambiguous, choose_history
 from steps.backups.binlogs.archive.incomplete import lenient_archives_of
@@ -16,10 +17,10 @@ from steps.backups.binlogs.archive.installations import recovery_sources
 from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.recovery_plan import (
-    Commit,
     NotArchivedYet,
     RecoveryPlan,
     RecoveryTarget,
+    UncertainTime,
     commits_of,
     plan_recovery,
     stored_pieces,
@@ -138,12 +139,20 @@ def find_plan(
         StepError: The backup does not exist, or the binlog archive does not cover the range from the backup to the
             target.
     """
-    catalog = _usable_catalog(bucket, backup, physical)
+    whole_catalog = read_catalog(bucket, leftovers=False)
+    catalog = _usable_catalog(whole_catalog, backup, physical)
     backups = _requested_backups(bucket, catalog, backup, cluster, namespace)
     source = None if location and location.is_of_another_site(backups[0]) else find_source(kube, backups[0])
     search = _start_search(bucket, catalog, backups, source, into, may_choose=backup == "latest")
+    search.all_backups = whole_catalog.backups
     try:
         plan = search.plan_from_intact_backup(target)
+    except UncertainTime as error:
+        if into:
+            origin = cluster if backup == "latest" else None
+            given = {**(parameters or {}), "cluster": into, "backup": backup, "from-cluster": origin}
+            error.advise(lambda reason, **changes: submit("restore", reason, Risk.DATA_LOSS, **given | changes))
+        raise
     except (DamagedArchive, NotArchivedYet, NothingToReplay) as error:
         # An earlier target is a substitute only for a restore that asked for as much as possible.
         wants_everything = target.is_latest and not target.skip
@@ -162,8 +171,7 @@ def find_plan(
     return plan
 
 
-def _usable_catalog(bucket: Bucket, backup: str, physical: Collection[str]) -> Catalog:
-    catalog = read_catalog(bucket, leftovers=False)
+def _usable_catalog(catalog: Catalog, backup: str, physical: Collection[str]) -> Catalog:
     if backup in catalog.unreadable:
         raise StepError(f"Backup {backup} cannot be read: {catalog.unreadable[backup]}")
     for name, reason in catalog.unreadable.items():
@@ -215,6 +223,7 @@ class _Search:
         may_choose: Whether the user asked for `backup=latest`.
         created: Creation time of the cluster whose data is recovered, if it still exists.
         recreated: Creation time of the destination, if it has replaced that cluster. Its own binlogs are ignored.
+        all_backups: Also those that are not candidates, so that a time means the same whichever backup is named.
     """
 
     bucket: Bucket
@@ -224,6 +233,7 @@ class _Search:
     foreign_histories: set[str]
     created: datetime | None
     recreated: datetime | None
+    all_backups: Sequence[Backup] = ()
 
     def plan_from_intact_backup(self, target: RecoveryTarget) -> RecoveryPlan:
         plan = self._plan_when_archived(target)
@@ -243,7 +253,9 @@ class _Search:
             if self.may_choose:
                 check_unambiguous(archives, self.backups, target.named)
             try:
-                return plan_recovery(self.bucket, self.backups, target, self.keyring, archives, self.created)
+                return plan_recovery(
+                    self.bucket, self.backups, target, self.keyring, archives, self.created, self.all_backups
+                )
             except NotArchivedYet as error:
                 not_archived = error
         raise not_archived

@@ -59,6 +59,10 @@ def judge_archiving(archiving: Archiving, protection: BackupStatus) -> list[Find
         return [Finding("binlogs", OK, hint)] if protection.backups else []
     if archiving.status:
         findings = [_judge_lag(archiving.status), _judge_backup(archiving.status, protection)]
+        if warning := archiving.status.clock_warning:
+            impact = "a recovery to a time between that commit and the next backup needs a GTID instead"
+            cure = protection.catch_up("backup", "Once the clocks are right, a backup makes later times recoverable.")
+            findings.append(Finding("binlog times", WARNING, warning, impact, advice=cure))
     elif archiving.error or protection.age > GRACE:
         summary = f"cannot be read: {archiving.error}" if archiving.error else "no archive yet"
         findings = [Finding("binlogs", WARNING, summary, "writes since the last backup can be lost", _SEE_RUNS)]

@@ -39,6 +39,7 @@ class BinlogStatus:
         backup: Newest usable backup from which the archive can be replayed, or empty if there is none.
         open_gaps: Gaps in the archive after that backup.
         fork: The fork that started this binlog history, or that ended it if no new history has started yet.
+        clock_warning: Describes a commit with a future time, unless `backup` contains it.
     """
 
     history: str
@@ -49,6 +50,7 @@ class BinlogStatus:
     backup: str = ""
     open_gaps: tuple[Gap, ...] = ()
     fork: Fork | None = None
+    clock_warning: str = ""
 
     @property
     def stale(self) -> bool:
@@ -108,10 +110,20 @@ def binlog_status(extent: Extent, backups: Sequence[Backup], now: datetime) -> B
     return BinlogStatus(
         history=history.id,
         lag=max(timedelta(0), now - extent.complete_until),
-        silence=now - (status.written if status else extent.last.newest),
+        silence=now - (status.written if status else extent.newest),
         max_lag=timedelta(seconds=status.max_lag_seconds if status else 0),
         problem=status.problem if status else "",
         backup=backup.name if backup else "",
         open_gaps=tuple(gap for gap in extent.last.gaps if not (backup and gtids_of(backup).contains(gap.gtids))),
         fork=history.ended_by or history.begun_by,
+        clock_warning=_clock_warning(extent, backup),
     )
+
+
+def _clock_warning(extent: Extent, backup: Backup | None) -> str:
+    if not (extent.clock_warning and backup):
+        return extent.clock_warning
+    in_backup = gtids_of(backup)
+    misdated = extent.find(lambda piece: piece.newest >= extent.last.newest)
+    first_lacking = extent.find(lambda piece: not in_backup.contains(piece.known))
+    return extent.clock_warning if misdated >= first_lacking else ""

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache, partial
 
 from steps.backups.binlogs.archive.bundles import BUNDLE_PIECES, BUNDLES, Fetched, read_bundle
+from steps.backups.binlogs.archive.commit_times import own_time
 from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive, Gap, Piece
 from steps.backups.binlogs.archive.incomplete import LenientArchive
 from steps.backups.binlogs.archive.layout import Archive, Extent, is_piece_key, piece_number
@@ -136,8 +137,8 @@ def gaps_of(extent: Extent, lost: Collection[int]) -> Iterator[LostPieces]:
         with suppress(DamagedArchive):  # The previous piece may have been pruned.
             previous = archive.piece(start - 1)
             gtids -= previous.known
-            after = previous.newest
-        yield LostPieces(gtids, after, (following or extent.last).newest, archive.manifest_key(end))
+            after = own_time(previous)
+        yield LostPieces(gtids, after, own_time(following or extent.last), archive.manifest_key(end))
 
 
 def with_gaps(extent: Extent, gaps: Sequence[Gap]) -> Extent:

@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from datetime import UTC, datetime, timedelta
 
+from steps.backups.binlogs.archive.commit_times import credible_times
 from steps.backups.binlogs.archive.documents import DamagedArchive, Gap, Piece, Status
 from steps.backups.binlogs.archive.layout import Archive, piece_number
 from steps.backups.binlogs.archive.piece_file import PIECE_BYTES, PieceWriter
@@ -175,7 +176,7 @@ class Archiver:
                 number=self._last.number + 1,
                 known=self._last.known | lost,
                 # The purged transactions have unknown commit times, so assume that they date from the start of the gap.
-                newest=gap.after + timedelta.resolution,
+                newest=max(self._last.newest, gap.after + timedelta.resolution),
                 gaps=(*self._last.gaps, gap),
             )
             self._archive.append(piece)
@@ -302,10 +303,11 @@ class Archiver:
 
     def _save_status(self) -> None:
         covered = self._monitor.covered(self._last.known, self._guard.view)
-        self._complete_until = max(self._complete_until, self._last.newest, *covered)
+        now = datetime.now(UTC)
+        self._complete_until = max([self._complete_until, *credible_times(self._last, now), *covered])
         self._archive.save_status(
             Status(
-                written=datetime.now(UTC),
+                written=now,
                 piece=self._last.number,
                 complete_until=self._complete_until,
                 max_lag_seconds=self._max_lag,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Callable, Mapping
-from datetime import datetime
+from datetime import UTC, datetime
 from functools import reduce
 from typing import NamedTuple
 
@@ -49,6 +49,7 @@ class Monitor:
     def refresh(self) -> None:
         """Query the group once and update the attributes."""
         addresses = self._addresses()
+        asked_at = datetime.now(UTC)
         try:
             logs = [log for log in read_logs(addresses, self._credentials) if log.online]
         except StepError as error:
@@ -60,7 +61,7 @@ class Monitor:
         self.lagging = {log.pod for log in online if not log.executed.contains(self._committed)}
         if primaries := [log for log in online if log.primary]:
             self._committed = reduce(GtidSet.union, (log.executed for log in primaries))
-            checkpoint = Checkpoint(min(log.time for log in primaries), self._committed)
+            checkpoint = Checkpoint(min(asked_at, *(log.time for log in primaries)), self._committed)
             self._checkpoints.append((group_view(primaries), checkpoint))
 
     def run(self, seconds: float, ended: threading.Event) -> None:

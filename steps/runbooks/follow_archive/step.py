@@ -195,7 +195,7 @@ class _Follower:
             self._status,
             until=until.timestamp() if until else self._status.until,
             archived_until=extent.complete_until.timestamp(),
-            last_commit=extent.last.newest.timestamp(),
+            last_commit=extent.newest.timestamp(),
             max_lag_seconds=extent.status.max_lag_seconds if extent.status else 0,
             interruption="",
         )

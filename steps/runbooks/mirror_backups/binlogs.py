@@ -84,5 +84,5 @@ class BinlogCopy:
                 with suppress(DamagedArchive, ObjectNotFound):  # The copy of that history reports its damage.
                     extents.append(read_archive(self._sides.source, f"{self._folder}{name}/").extent())
         for extent in extents:
-            if extent.archive.history.created <= history.created < extent.last.newest - CLOCK_TOLERANCE:
+            if extent.archive.history.created <= history.created < extent.newest - CLOCK_TOLERANCE:
                 raise DamagedSource(f"{history.name} begins in the middle of {extent.archive.history.name}")

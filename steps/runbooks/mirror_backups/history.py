@@ -45,6 +45,7 @@ class HistoryCopy:
         self._mirror = mirror
         self._copier = Copier(source, mirror, STREAMS)
         self._unbundled: list[Fetched] = []
+        self._has_warned = False
 
     def update(self, source: Archive, backups: Sequence[Backup]) -> None:
         """Copy the new pieces. `backups` are those of the mirror."""
@@ -77,6 +78,9 @@ class HistoryCopy:
             for item in stored:
                 self._append(_with_changes(source.history, history), item)
         self._update_status(extent)
+        if extent.clock_warning and not self._has_warned:
+            log("warning-given", message=f"In {history.name}, {extent.clock_warning}. Check the servers' clocks.")
+        self._has_warned = bool(extent.clock_warning)
 
     def _update_history(self, history: History, backups: Sequence[Backup]) -> None:
         if not self.parts:
@@ -100,7 +104,7 @@ class HistoryCopy:
         has_own_file = folder == source.key_prefix("files", number) and "/" not in name and is_piece_key(piece.file)
         if piece.number != number or ((piece.file or piece.gtids) and not has_own_file):
             raise DamagedSource(f"{source.manifest_key(number)} names another piece or a file outside its folder")
-        if piece.newest.tzinfo is None or piece.newest > datetime.now(UTC) + CLOCK_TOLERANCE:
+        if any(time and time.tzinfo is None for time in (piece.newest, piece.first_commit, piece.last_commit)):
             raise DamagedSource(f"{source.manifest_key(number)} has an impossible time")
         if piece.file:
             self._copier.copy(piece.file, piece.size, piece.sha256, item.content)
@@ -168,7 +172,7 @@ def _with_changes(known: History, current: History) -> History:
 def _takes_away(part: Extent, updated: History, backups: Sequence[Backup]) -> bool:
     """Return whether a change of history.json revokes an earlier one, or keeps copied pieces from being replayed."""
     known, fork = part.archive.history, updated.ended_by
-    if fork != known.ended_by and (known.ended_by or (fork and fork.after < part.last.newest)):
+    if fork != known.ended_by and (known.ended_by or (fork and fork.after < part.newest)):
         return True
     continued = {each.name for each in backups if belongs_to(each, known) and part.last.known.contains(gtids_of(each))}
     excluded = set(updated.foreign_backups)

@@ -11,12 +11,13 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from dataclasses import replace as replaced
+from functools import partial
 
 import click
 
 from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.binlogs.impact.partial import narrowed
-from steps.backups.binlogs.recovery_plan import NotArchivedYet, RecoveryPlan, RecoveryTarget
+from steps.backups.binlogs.recovery_plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, UncertainTime
 from steps.backups.catalog.leases import hold_backup, read_lease
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.dump_format.layout import backup_prefix
@@ -43,13 +44,13 @@ from steps.cluster.locks.hold import hold_lock, lock_refusals
 from steps.cluster.model import client
 from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.move_record import require_no_move
-from steps.cluster.model.options import RunOptions
+from steps.cluster.model.options import RunOptions, resubmit
 from steps.cluster.model.options import dry_run as dry_run_option
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import Approval, ApprovalOutputs, Asks
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import read_restores
-from steps.core.advice import manual, offer
+from steps.core.advice import Risk, manual, offer
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary
 from steps.core.log import log
@@ -157,7 +158,12 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
     live = find_primary(kube, options.cluster)
     go = not options.dry_run
     with closing(options.location(options.namespace).open(16)) as bucket:
-        recovery = _find_plan(kube, bucket, options, options.backup, target)
+        try:
+            recovery = _find_plan(kube, bucket, options, options.backup, target)
+        except UncertainTime as error:
+            risk = Risk.DATA_LOSS if options.replace else Risk.NONE
+            error.advise(partial(resubmit, NAME, options, risk=risk, dry_run=options.dry_run))
+            raise
         request, plan = _plan_request(bucket, live, recovery, patterns, options.replace)
         if go:
             _hold(bucket, recovery.backup.name, options.workflow)
@@ -255,7 +261,7 @@ def _find_plan(kube: Kube, bucket: Bucket, options: _Target, backup: str, target
     cluster, location = options.cluster, options.location(kube.namespace)
     try:
         plan = find_plan(bucket, backup, cluster, location.namespace, target, kube, location=location)
-    except (Temporary, NotArchivedYet):
+    except (Temporary, NotArchivedYet, UncertainTime):
         raise
     except StepError:
         backups = [item for item in finished_backups(bucket) if backup == item.name or item.cluster == cluster]

@@ -33,6 +33,7 @@ class GeneratedArchive:
         self.bucket, self.keyring, self.group = bucket, keyring, str(uuid.uuid4())
         self.created = datetime.now(UTC).replace(microsecond=0) - timedelta(days=days)
         self.interval = interval
+        self._real_times = {}
         self.first, self.cluster, name = first, cluster or f"c{self.group[:8]}", f"{self.created:%Y%m%d-%H%M%S}-0"
         history = History(namespace="tiphys", cluster=self.cluster, id=name, group=self.group, created=self.created)
         self.archive = Archive(bucket, history)
@@ -40,13 +41,19 @@ class GeneratedArchive:
         self.archive.append(self.last)
         self.archive.save_history()
 
+    @property
+    def now(self):
+        return self._real_times.get(self.last.number, self.last.newest)
+
     def gtids(self, first, last=None):
         """Return the GTID set of the archive files numbered `first` to `last`."""
         return GtidSet({self.group: ((first + 1, (first if last is None else last) + 1),)})
 
-    def add(self, count=1, size=50):
+    def add(self, count=1, size=50, clock_error=timedelta(0)):
+        """Write the status as 0.7.0 does, which takes a future commit time for progress."""
         for _ in range(count):
-            gtid, committed = Gtid(self.group, self.last.number + 2), self.last.newest + self.interval
+            now = self.now + self.interval
+            gtid, committed = Gtid(self.group, self.last.number + 2), now + clock_error
             rows = event(WRITE_ROWS, os.urandom(size))
             microseconds = ((committed - EPOCH) // timedelta.resolution).to_bytes(7, "little")
             body = struct.pack("<x16sq17x7sB", uuid.UUID(self.group).bytes, gtid.number, microseconds, 254)
@@ -55,9 +62,8 @@ class GeneratedArchive:
             writer = PieceWriter(self.archive, self.last, event(FORMAT_DESCRIPTION, b"\1"), "pod", self.keyring)
             writer.add(Transaction(gtid, committed, length, iter(events)), events)
             self.last = writer.finish()
-        status = Status(
-            written=self.last.newest, piece=self.last.number, complete_until=self.last.newest, max_lag_seconds=10
-        )
+            self._real_times[self.last.number] = now
+        status = Status(written=self.now, piece=self.last.number, complete_until=self.last.newest, max_lag_seconds=10)
         self.archive.save_status(status)
         return self
 
@@ -66,7 +72,7 @@ class GeneratedArchive:
 
         Return the backup's name.
         """
-        cluster, time = self.cluster, self.archive.piece(number).newest
+        cluster, time = self.cluster, self._real_times.get(number) or self.archive.piece(number).newest
         name, gtids = f"{cluster}-{time:%Y%m%d-%H%M%S}", str(self.gtids(0, number))
         source = {"cluster": cluster, "namespace": "tiphys", "server": "s", "pod": "p", "server_version": "9.7.4"}
         times = dict.fromkeys(("begin", "end"), time.isoformat())

@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from steps.backups.binlogs.archive.bundles import BUNDLE_PIECES, BUNDLED_BYTES, Fetched, read_bundle
+from steps.backups.binlogs.archive.commit_times import credible_times
 from steps.backups.binlogs.archive.documents import DamagedArchive, MissingManifest, Piece, iso
 from steps.backups.binlogs.archive.layout import Archive, Extent, archives_of
 from steps.backups.binlogs.archive.piece_file import download
@@ -42,11 +43,12 @@ class LenientArchive(Archive):
                 raise
         last = self.piece(number)
         first, damage = self.first_readable(start, number)
+        end = max(credible_times(last, status.written), default=status.written)
         shortfall = (
-            f"The binlog archive stops at {iso(last.newest)} because {self.manifest_key(number + 1)} is missing. "
+            f"The binlog archive stops at {iso(end)} because {self.manifest_key(number + 1)} is missing. "
             f"The archiver had reached {iso(status.complete_until)}."
         )
-        status = replace(status, piece=number, complete_until=min(status.complete_until, last.newest))
+        status = replace(status, piece=number, complete_until=min(status.complete_until, end))
         return Extent(self, first, last, status, damage, shortfall)
 
 

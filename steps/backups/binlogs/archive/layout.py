@@ -19,9 +19,10 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import NamedTuple
 
+from steps.backups.binlogs.archive.commit_times import archive_end, archived_by, is_ahead
 from steps.backups.binlogs.archive.documents import (
     FOLDER,
     DamagedArchive,
@@ -33,6 +34,7 @@ from steps.backups.binlogs.archive.documents import (
     T,
     decode,
     encode,
+    iso,
 )
 from steps.backups.encryption import Cipher
 from steps.clients.s3.bucket import Bucket, ObjectNotFound, Upload
@@ -245,7 +247,19 @@ class Extent:
     @property
     def complete_until(self) -> datetime:
         """The latest time that the archive covers."""
-        return max(self.last.newest, self.status.complete_until) if self.status else self.last.newest
+        return archive_end(self.last, self.status, self.archive.history.created, datetime.now(UTC))
+
+    @property
+    def newest(self) -> datetime:
+        """The latest commit time, limited to the end of the archive."""
+        return min(self.last.newest, self.complete_until)
+
+    @property
+    def clock_warning(self) -> str:
+        """Describes a commit time that is ahead of the archiver's clock. Empty if there is none."""
+        if not is_ahead(self.last.newest, archived_by(self.last, self.status, datetime.now(UTC))):
+            return ""
+        return f"a commit is dated {iso(self.last.newest)}, ahead of the archiver's clock"
 
     def find(self, reached: Callable[[Piece], bool]) -> int:
         """Binary search for the first binlog piece for which `reached` is true, and return its number.

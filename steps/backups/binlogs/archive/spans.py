@@ -70,7 +70,8 @@ def span_of(backup: Backup, extent: Extent) -> Span | None:
     # A dump is consistent as of its start time, and a physical backup as of its end time.
     # Add one second, because backups record these times in whole seconds.
     begin = (backup.end if backup.physical else backup.begin) + timedelta(seconds=1)
-    return Span(begin, max(begin, gap.after if gap else extent.complete_until), gap)
+    end = min(gap.after, extent.complete_until) if gap else extent.complete_until
+    return Span(begin, max(begin, end), gap)
 
 
 def recoverable_spans(backups: Iterable[Backup], extent: Extent) -> list[Span]:

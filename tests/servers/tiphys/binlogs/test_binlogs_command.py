@@ -231,3 +231,18 @@ def test_bad_input_is_explained(shop):
         ("-c nobody", 1, shop.name),
     ):
         assert message in run(shop, "binlogs list", *arguments.split(), code=code)
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("long_search", [0, 1000])
+def test_commits_after_a_future_one_are_listed(shop, monkeypatch, long_search):
+    monkeypatch.setattr("tiphys.binlogs.reading._LONG_SEARCH_PIECES", long_search)
+    shop.catch_up()
+    for number in (1, 2):
+        shop.commit(f"SET original_commit_timestamp = {4 * 10**15 + number}", f"INSERT shop.orders SET id = {number}")
+        shop.catch_up()
+    later = shop.commit("DELETE FROM shop.orders")
+    shop.catch_up()
+    assert list(listed(shop)) == [str(later)]
+    assert "out of order" in " ".join(run(shop, "binlogs list").split())
+    assert "a commit is dated 2096" in run(shop, "binlogs status")

@@ -35,6 +35,7 @@ def problems(archiving, **protection):
         ({"open_gaps": (Gap(GtidSet(), NOW, NOW),)}, {"binlog gap": CRITICAL}),
         ({"fork": FORK, "backup": ""}, {"binlog fork": CRITICAL}),
         ({"fork": FORK}, {}),
+        ({"clock_warning": "a commit is dated 2099"}, {"binlog times": WARNING}),
     ],
 )
 def test_each_problem_has_its_finding(changes, expected):

@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from steps.backups.binlogs.archive.documents import Piece
+from steps.backups.binlogs.archive.documents import Piece, Status
 from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.catalog.listing import FAIL, Verification, finished_backups
 from steps.backups.mirror.status import MirrorStatus, save_status
@@ -63,7 +63,9 @@ class Schedule:
 
     def begin_history(self, reaches=timedelta(days=1), **changes):
         archive = Archive(self.bucket, replace(history_of(self.cluster, "group", "root"), **changes))
-        archive.append(Piece(number=0, known=GtidSet(), newest=self.now + reaches))
+        end = self.now + reaches
+        archive.append(Piece(number=0, known=GtidSet(), newest=end))
+        archive.save_status(Status(written=end, piece=0, complete_until=end, max_lag_seconds=0))
         archive.save_history()
 
 

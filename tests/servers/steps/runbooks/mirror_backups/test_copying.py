@@ -122,6 +122,16 @@ def test_gap_and_fork_of_the_source_are_copied(site):
     assert archives_of(site.copy, "tiphys", "shop")[0].history == ended
 
 
+@pytest.mark.slow
+def test_future_commit_is_copied_and_is_not_progress(site, capsys):
+    site.back_up()
+    made = site.made.add(clock_error=timedelta(days=30)).add()
+    assert site.mirror().recoverable_until == iso(made.now)
+    assert "ahead of the archiver's clock" in capsys.readouterr().err
+    change_history(site, ended_by=Fork(after=made.now, found=made.now, reason="lost"))
+    assert site.mirror().recoverable_until == iso(made.now)
+
+
 def overwrite_everything(site, _=None):
     for key, size in site.source.keys("").items():
         site.source.put(key, bytes(size))

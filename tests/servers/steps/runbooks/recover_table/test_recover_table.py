@@ -7,6 +7,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 from dataclasses import replace as replace_fields
+from datetime import UTC, datetime
 from types import SimpleNamespace
 
 import pytest
@@ -163,6 +164,23 @@ def test_preflight_holds_the_backup_unless_it_is_a_dry_run(shop, preflight):
         outputs = preflight("app.orders", mistake, False, dry_run)
         leases, _ = active_leases(shop.bucket, server_time(shop.bucket))
         assert leases.get(Request.decode(outputs.request).backup, []) == readers
+
+
+@pytest.mark.variation
+@pytest.mark.usefixtures("preflight")
+def test_time_after_a_future_commit_is_refused_and_the_advised_runs_are_accepted(shop):
+    def replayed(parameters):
+        options = {name.replace("-", "_"): value for name, value in parameters.items()} | {"dry_run": True}
+        return Request.decode(step.recover_preflight.call(namespace="tiphys", workflow="run", **options).request).gtids
+
+    wanted = shop.commit(f"SET original_commit_timestamp = {4 * 10**15}", "UPDATE app.orders SET note = 'c'")
+    wanted |= shop.commit("UPDATE app.orders SET note = 'd'")
+    until = datetime.now(UTC).isoformat()
+    shop.commit("DELETE FROM app.orders")
+    shop.catch_up()
+    with pytest.raises(Refused, match="out of order") as refusal:
+        replayed({"cluster": shop.name, "tables": "app.orders", "until": until})
+    assert [replayed(each.parameters) for each in refusal.value.advice] == ["", str(wanted)]
 
 
 @pytest.fixture
