@@ -7,12 +7,14 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 
+from steps.backups.binlogs.archive.commit_times import is_misdated, own_time
 from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive, MissingManifest, Piece, iso
 from steps.backups.binlogs.archive.layout import archives_of, gallop, read_archive
 from steps.backups.encryption import Keyring
 from steps.backups.mirror.location import Location
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.inventory import list_objects
 from steps.cluster.model.standby_role import Role
 from steps.cluster.operations.repair.errant import uuids_of
 from steps.cluster.state.follower import Successor
@@ -40,6 +42,7 @@ class Source:
         self.bucket = bucket
         self.keyring = Keyring.read(os.environ)
         self.piece = lru_cache(maxsize=64)(lambda number: self.extent.archive.piece(number))
+        self._stored_at = lru_cache(maxsize=64)(self._read_stored_at)
         self._prefix = f"{FOLDER}/{history}/"
         self._first_missing = 0
         self._first_withheld = 0
@@ -96,7 +99,16 @@ class Source:
         if position.contains(self.extent.last.known):
             return self.extent.complete_until
         piece: Piece = self.piece(self.first_missing(position))
-        return piece.first_commit or piece.newest
+        return min(piece.first_commit or own_time(piece), self._committed_by(piece))
+
+    def _committed_by(self, piece: Piece) -> datetime:
+        """Use the bucket's clock after a jump of the source's, which would stall the standby or cancel its delay."""
+        stored_at = self._stored_at(piece.number) if is_misdated(piece, datetime.now(UTC)) else None
+        return stored_at or piece.newest
+
+    def _read_stored_at(self, number: int) -> datetime | None:
+        archive = self.extent.archive
+        return next((each.modified for each in list_objects(archive.bucket, archive.manifest_key(number))), None)
 
     def out_of_order(self, base: GtidSet) -> GtidSet:
         """Return the transactions of `base` that were archived well after one that it lacks."""
@@ -121,7 +133,7 @@ class Source:
         due = datetime.now(UTC) - timedelta(seconds=delay_seconds)
 
         def is_withheld(piece: Piece) -> bool:
-            return gap in piece.gaps or (delay_seconds > 0 and piece.newest > due)
+            return gap in piece.gaps or (delay_seconds > 0 and self._committed_by(piece) > due)
 
         if not is_withheld(last):
             ending = self._newer_history and f"the source has the new history {self._newer_history}"

@@ -6,8 +6,10 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
+from steps.backups.binlogs.archive.commit_times import own_time
 from steps.backups.binlogs.archive.documents import iso
-from steps.backups.binlogs.recovery_plan import split_at_target
+from steps.backups.binlogs.recovery_plan import RecoveryTarget, UncertainTime, locate_target
+from steps.backups.catalog.listing import finished_backups
 from steps.backups.recovery.target import parse_target
 from steps.clients.mysql.binlog.recent_commits import latest, read_recent_commits
 from steps.clients.mysql.gtid import GtidSet
@@ -100,7 +102,9 @@ class ForcedPromotion(Promotion):
             with open_source(self.kube.namespace, role) as source:
                 goal, following = self._goal(source, position)
                 end = (
-                    iso(source.piece(goal.number).newest) if goal.gtids - position else self._last_commit(primary, role)
+                    iso(min(own_time(source.piece(goal.number)), source.extent.complete_until))
+                    if goal.gtids - position
+                    else self._last_commit(primary, role)
                 )
         except _BadTarget as error:
             return Plan(refusals=[str(error)], advice=error.advice)
@@ -152,8 +156,11 @@ class ForcedPromotion(Promotion):
             raise _BadTarget(
                 f"the source's archive does not have {target.gtid}: copy the GTID from `tiphys binlogs list`"
             )
-        number = min(extent.find(target.is_reached_by), extent.last.number)
-        reached, following = split_at_target(extent, source.piece(number), target, source.keyring)
+        backups = finished_backups(source.bucket) if target.until else []
+        try:
+            number, reached, following = locate_target(extent, target, backups, source.keyring)
+        except UncertainTime as error:
+            raise self._uncertain(error, source, position) from error
         if (position & extent.last.known) - reached:
             raise _BadTarget("the standby has already passed the target", advice=[self._restoring()])
         if not (furthest.gtids | position).contains(reached):
@@ -161,6 +168,21 @@ class ForcedPromotion(Promotion):
         if following:
             return Goal(number, reached), following.time
         return Goal(number, reached, furthest.obstacle), None
+
+    def _uncertain(self, error: UncertainTime, source: Source, position: GtidSet) -> Refused:
+        """Advise each end of the doubtful commits that the standby has not passed."""
+        first, last = error.doubt.first, error.doubt.last
+        following = locate_target(source.extent, RecoveryTarget(until_gtid=last.gtid), [], source.keyring)[2]
+        advice = [
+            self._repetition(
+                f"This stops before the commit dated {iso(each.time)}.", until=None, before_gtid=str(each.gtid)
+            )
+            for each in (first, following)
+            if each and each.gtid not in position
+        ]
+        if following is None:
+            advice.append(self._repetition("This applies everything, including any mistake.", until="latest"))
+        return _BadTarget(str(error).removeprefix(error.UNCHANGED).rstrip("."), advice=advice or [self._restoring()])
 
     def _restoring(self) -> Advice:
         role = role_of(self.resource)

@@ -99,7 +99,7 @@ class PlannedPromotion(Promotion):
             if source.extent.archive.history.ended_by or not goal.gtids.contains(final):
                 raise StepError(sentence(goal.obstacle))
             self.reach(replay, goal)
-            last_commit = iso(source.extent.last.newest)
+            last_commit = iso(source.extent.newest)
             _require_no_later_writes(source, final)
             record_use()
             if find_demotion(source, role) != demotion:

@@ -1,5 +1,6 @@
 """Tests of what a standby reads from an archive or its mirror."""
 
+import re
 import uuid
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -13,11 +14,15 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import ANNOTATION, Role
 from steps.cluster.state.follower import Successor
+from steps.core.errors import Refused
 from steps.orchestration.standby.records import Kind, Record, follows, new_standby_id, read_records
 from steps.orchestration.standby.source import Source
 from steps.runbooks.create_standby.options import StandbyOptions
 from steps.runbooks.create_standby.start import find_start
+from steps.runbooks.promote_standby.forced import ForcedPromotion
+from steps.runbooks.promote_standby.options import PromoteOptions
 from tests.help.s3.pieces import GeneratedArchive
+from tests.help.waiting import eventually
 
 
 def source_of(site):
@@ -49,6 +54,33 @@ def test_goal_ends_at_the_delay_and_before_a_gap(site):
     stopped = source_of(site).goal(made.gtids(0))
     assert stopped.gtids == made.gtids(0, 5) and str(gap.gtids) in stopped.obstacle
     assert source_of(site).goal(made.gtids(0, 6)).gtids == made.gtids(0, 8)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("days", [30, -30])
+def test_delay_of_a_misdated_commit_counts_from_its_upload(site, days):
+    made = site.made.add().add(clock_error=timedelta(days=days))
+    assert source_of(site).goal(made.gtids(0), delay_seconds=3600).gtids == made.gtids(0, 1)
+    assert source_of(site).complete_until(made.gtids(0, 1)) <= datetime.now(UTC)
+    source = source_of(site)
+    eventually(lambda: source.goal(made.gtids(0), delay_seconds=1).gtids == made.last.known)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("applied", "later", "expected"), [(0, 1, [1, 3]), (2, 1, [3]), (0, 0, [1, 3])])
+def test_promotion_to_an_uncertain_time_advises_reachable_targets(site, applied, later, expected):
+    made = site.made.add().add(clock_error=timedelta(days=30)).add()
+    until = made.now.isoformat()
+    made.add(later)
+
+    def reached(name, value):
+        options = PromoteOptions(namespace="tiphys", workflow="run", cluster="shop", **{name.replace("-", "_"): value})
+        return ForcedPromotion(options)._goal(source_of(site), made.gtids(0, applied))[0].gtids
+
+    with pytest.raises(Refused, match="out of order") as refusal:
+        reached("until", until)
+    targets = [re.search(r"-p (until|before-gtid)=(\S+)", each.manual).groups() for each in refusal.value.advice]
+    assert [reached(*each) for each in targets] == [made.gtids(0, number) for number in expected]
 
 
 def test_pruning_a_new_history_and_a_fork_are_obstacles(site):
