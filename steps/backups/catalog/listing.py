@@ -69,7 +69,7 @@ __all__ = [
 ]
 
 HEAD_BYTES = 16 * 1024
-"""Number of bytes to read from the start of tiphys.json. The summary fields precede the tables and files."""
+"""Size of the first read of tiphys.json. The summary fields precede the tables and files."""
 
 
 def read_catalog(bucket: Bucket, *, leftovers: bool = True, installation: str | None = None) -> Catalog:
@@ -201,6 +201,8 @@ def finished_backups(bucket: Bucket) -> list[Backup]:
 
 
 _REQUIRED = ("format", "name", "cluster", "namespace", "serverVersion", "gtidExecuted", "begin", "end", "rows", "bytes")
+_LAST_LISTED = ("method", "encryption")
+"""Every release writes the optional fields of a `Backup` before the later of these. Up to 0.7.0, the tables too."""
 
 
 def read_head(bucket: Bucket, name: str) -> dict[str, Any]:
@@ -211,8 +213,15 @@ def read_head(bucket: Bucket, name: str) -> dict[str, Any]:
         InvalidDump: The file is damaged.
     """
     key = backup_prefix(name) + MANIFEST
-    head = head_of(bucket.head(key, HEAD_BYTES))
-    return head if all(field in head for field in _REQUIRED) else loads(MANIFEST, bucket.get(key))
+    size = HEAD_BYTES
+    while True:
+        content = bucket.head(key, size)
+        head = head_of(content)
+        if all(field in head for field in (*_REQUIRED, *_LAST_LISTED)):
+            return head
+        if len(content) < size:
+            return loads(MANIFEST, content)
+        size *= 8
 
 
 def _head_or_error(bucket: Bucket, name: str) -> dict[str, Any] | StepError | None:
