@@ -83,7 +83,7 @@ def find_foreign(kube: Kube, bucket: Bucket, backup: str) -> S3Source:
                 f"backup is {backup!r}; expected s3://BUCKET/FOLDER/ with the full path of the dump's folder."
             )
     dump_bucket = bucket.root(bucket_name)
-    source = S3Source(dump_bucket, prefix)
+    source = S3Source(dump_bucket, prefix, by_address=True)
     files = source.files()
     if INSTANCE not in files:
         raise BadParameters(
@@ -100,7 +100,7 @@ def find_foreign(kube: Kube, bucket: Bucket, backup: str) -> S3Source:
     log(
         "manifest-missing", place=source.place, meaning="the dump has no SHA-256 checksums, so only lengths are checked"
     )
-    return ForeignSource(dump_bucket, prefix)
+    return ForeignSource(dump_bucket, prefix, by_address=True)
 
 
 def log_disabled_events(connection: Connection, why: str = "the dump was taken on a secondary") -> list[str]:

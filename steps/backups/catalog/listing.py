@@ -35,6 +35,7 @@ from steps.backups.dump_format.manifest import (
     PHYSICAL,
     BaseReference,
     NotADump,
+    check_name,
     is_physical_manifest,
 )
 from steps.backups.dump_format.source import S3Source
@@ -248,10 +249,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
     is_physical = is_physical_manifest(document)
     if document.get("format") not in FORMATS and not is_physical:
         raise InvalidDump(f"{MANIFEST} has format {document.get('format')!r}, but Tiphys reads only up to {FORMAT}")
-    if document.get("name") != name:
-        raise InvalidDump(
-            f"{MANIFEST} belongs to backup {document.get('name')!r:.80}; the folder may have been renamed"
-        )
+    check_name(document, backup_prefix(name))
     try:
         rows = document["rows"]
         return Backup(

@@ -12,7 +12,7 @@ from typing import Any
 
 from steps.backups.documents import InvalidDump, dumps, loads
 from steps.backups.dump_format import freshness
-from steps.backups.dump_format.layout import chunks_by_base, is_whole
+from steps.backups.dump_format.layout import backup_prefix, chunks_by_base, is_whole
 from steps.backups.dump_format.source_settings import SourceSettings
 from steps.core.errors import Refused
 from steps.core.timestamps import require_time
@@ -317,6 +317,21 @@ class Manifest:
                 f"{MANIFEST} is damaged: its totals do not match its tables and files. Restore from a different backup."
             )
         return manifest
+
+
+def check_name(document: Mapping[str, Any], prefix: str) -> None:
+    """Raise InvalidDump if the manifest was read from the folder of another backup.
+
+    Encryption authenticates the name in the manifest, so this ties all files to their folder. A dump outside
+    ``backups/`` can have any name.
+    """
+    folder = prefix.rstrip("/").rpartition("/")[2]
+    name = document.get("name")
+    if prefix == backup_prefix(folder) and name != folder:
+        raise InvalidDump(
+            f"{MANIFEST} belongs to backup {name!r:.80}; the folder may have been renamed or overwritten. Give the "
+            "folder that name, or use a different backup."
+        )
 
 
 def is_physical_manifest(document: Mapping[str, Any]) -> bool:

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Protocol
 
 from steps.backups.documents import loads
-from steps.backups.dump_format.manifest import MANIFEST
+from steps.backups.dump_format.manifest import MANIFEST, check_name
 from steps.backups.encryption import HEADER_BYTES, Cipher, DecryptionError, Keyring, read_to_end, stored_offset
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.download import ObjectStream
@@ -59,6 +59,8 @@ class _DecryptingSource:
     """Base class for reading a dump's files. If the dump is encrypted, files are decrypted as they are read."""
 
     place: str
+    _named_prefix = ""
+    """The dump's prefix, if the dump was selected by its name."""
 
     def __init__(self, keyring: Keyring | None = None) -> None:
         self._lock, self._keyring = threading.Lock(), keyring
@@ -112,6 +114,7 @@ class _DecryptingSource:
         except ObjectNotFound:
             return b"", None
         keyring, document = self._keyring or Keyring.read(os.environ), loads(MANIFEST, content)
+        check_name(document, self._named_prefix)
         if not document.get("encryption"):
             if keyring:
                 log(
@@ -152,11 +155,15 @@ class FolderSource(_DecryptingSource):
 class S3Source(_DecryptingSource):
     """A dump under a bucket prefix, which must end with a slash.
 
-    If `keyring` is given, it is used instead of the encryption keys in the environment.
+    If `keyring` is given, it is used instead of the encryption keys in the environment. With `by_address`, the user
+    has chosen a location instead of a name, so the folder may hold any backup.
     """
 
-    def __init__(self, bucket: Bucket, prefix: str, keyring: Keyring | None = None) -> None:
+    def __init__(
+        self, bucket: Bucket, prefix: str, keyring: Keyring | None = None, *, by_address: bool = False
+    ) -> None:
         super().__init__(keyring)
+        self._named_prefix = "" if by_address else prefix
         self.bucket, self.prefix = bucket.holder(prefix), prefix
         self.place = self.bucket.url(prefix)
 

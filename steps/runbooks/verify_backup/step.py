@@ -19,7 +19,7 @@ from steps.backups.binlogs.archive.documents import FOLDER
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import find_backup
 from steps.backups.documents import InvalidDump, loads
-from steps.backups.dump_format.manifest import FORMAT, MANIFEST, Manifest, is_physical_manifest
+from steps.backups.dump_format.manifest import FORMAT, MANIFEST, Manifest, check_name, is_physical_manifest
 from steps.backups.encryption import Cipher, DecryptionError, Keyring
 from steps.backups.mirror.location import Location, LocationOptions
 from steps.backups.scratch.cluster import scratch_name
@@ -225,6 +225,7 @@ def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False
                 f"{MANIFEST} of {backup} has format {format_version}, but this version of Tiphys reads only up to "
                 f"{FORMAT}. Verify it with the version that created it, or a newer one."
             )
+        check_name(document, key.removesuffix(MANIFEST))
         if document.get("encryption") and not locked:
             # Decrypting the manifest also verifies that it has not been modified.
             content = Cipher.of(document, Keyring.read(os.environ)).open_manifest(content)
