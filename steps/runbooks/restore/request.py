@@ -170,6 +170,9 @@ def resolve(
         source = find_backup(bucket, backup, from_cluster or cluster, from_namespace or kube.namespace, intact=True)
     folder = source.prefix.rstrip("/").rpartition("/")[2]
     ours = source.place == S3Source(bucket, backup_prefix(folder)).place
+    if ours and is_foreign(backup):
+        # Later steps get the name instead of the address, so that name must lead to the same dump.
+        ours = _is_readable_by_name(bucket, folder)
     if not (ours and _is_partial(bucket, folder)):
         return RestoreRequest(source, folder if ours else backup, ours, _split_names(schemas), chosen)
     catalog = read_catalog(bucket, leftovers=False)
@@ -180,6 +183,15 @@ def resolve(
     log_choice(found, siblings)
     source = S3Source(bucket, backup_prefix(found.name))
     return RestoreRequest(source, found.name, ours, _split_names(schemas), chosen, found.selection)
+
+
+def _is_readable_by_name(bucket: Bucket, name: str) -> bool:
+    try:
+        with suppress(ObjectNotFound):  # A dump of another tool has no manifest.
+            parse_backup(name, read_head(bucket, name))
+    except InvalidDump:
+        return False
+    return True
 
 
 def _is_partial(bucket: Bucket, name: str) -> bool:

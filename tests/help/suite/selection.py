@@ -14,6 +14,7 @@ WITHOUT_MYSQL = {
     "test_bucket_copy",
     "test_drill_drain_undo",
     "test_installations",
+    "test_misplaced_backup",
     "test_operator_failures",
     "test_operator_seal",
     "test_recovery_advice",

@@ -66,7 +66,8 @@ def load_dump(address: str, spec: InitSpec, files: Mapping[str, str], admin: Acc
         with Session(admin.user, admin.password, address=address) as session:
             # Enable writes for the load. A server is read-only until it joins its group.
             session.run("SET GLOBAL super_read_only=OFF", "SET GLOBAL read_only=OFF")
-        source = ShellSource(S3Source(dump_bucket, spec.place.folder()), bool(spec.options.get("loadUsers")))
+        dump = S3Source(dump_bucket, spec.place.folder(), by_address=True)
+        source = ShellSource(dump, bool(spec.options.get("loadUsers")))
         restored = restore_from(
             source,
             Target(address, credentials, SERVER_PORT),
