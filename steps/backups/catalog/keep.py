@@ -39,6 +39,11 @@ def keep_key(backup: str) -> str:
     return f"{VERIFICATIONS}/{backup}/kept"
 
 
+def released_key(backup: str) -> str:
+    """Return the key of the marker that ends the protection of an earlier cluster's backup."""
+    return f"{VERIFICATIONS}/{backup}/released"
+
+
 def read_keeps(bucket: Bucket, keys: Iterable[str], now: datetime, refused: set[str]) -> dict[str, Keep]:
     """Return the unexpired requests among `keys`, by backup. Those that cannot be read are added to `refused`."""
     keeps = {}

@@ -12,8 +12,9 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from steps.backups.catalog.bases import with_base_problems
+from steps.backups.catalog.earlier_clusters import warn_of_earlier_clusters
 from steps.backups.catalog.json_head import head_of
-from steps.backups.catalog.keep import Keep, read_keeps
+from steps.backups.catalog.keep import Keep, read_keeps, released_key
 from steps.backups.catalog.missing_files import from_first_intact
 from steps.backups.catalog.model import Backup, Catalog, UnfinishedBackup
 from steps.backups.catalog.origin import (
@@ -161,12 +162,13 @@ class _Records(NamedTuple):
     at: datetime
     verifications: Mapping[str, Verification]
     keeps: dict[str, Keep]
+    keys: set[str]
 
 
 def _read_records(layer: Bucket, at: datetime, refused: set[str]) -> _Records:
     keys = [item.key for item in list_objects(layer, f"{VERIFICATIONS}/")]
     verifications = read_verifications(layer, refused, [key for key in keys if key.endswith(".json")])
-    return _Records(at, verifications, read_keeps(layer, keys, at, refused))
+    return _Records(at, verifications, read_keeps(layer, keys, at, refused), set(keys))
 
 
 def _verified(backups: list[Backup], records: _Records, refused: set[str]) -> list[Backup]:
@@ -176,6 +178,7 @@ def _verified(backups: list[Backup], records: _Records, refused: set[str]) -> li
             verification=records.verifications.get(backup.name),
             verification_unreadable=backup.name in refused,
             keep=records.keeps.get(backup.name),
+            is_released=released_key(backup.name) in records.keys,
         )
         for backup in backups
     ]
@@ -191,7 +194,8 @@ def _verified_unprefixed(
     backups = [replace(backup, unprefixed=True) for backup in backups]
     with bucket.tolerating_denial(layer):
         older = _read_records(layer, newer.at, refused) if backups else newer
-        merged = _Records(newer.at, latest_of(older.verifications, newer.verifications), older.keeps | newer.keeps)
+        verifications = latest_of(older.verifications, newer.verifications)
+        merged = _Records(newer.at, verifications, older.keeps | newer.keeps, older.keys | newer.keys)
         return _verified(backups, merged, refused)
     return _verified(backups, newer, {backup.name for backup in backups})
 
@@ -324,6 +328,7 @@ def find_backup(  # noqa: C901
         catalog = read_catalog(bucket, leftovers=False)
         for name, reason in catalog.unreadable.items():
             log("backup-unreadable", backup=name, why=reason)
+        warn_of_earlier_clusters(catalog, cluster, namespace)
         if candidates := catalog.latest(cluster, namespace, physical=physical):
             if intact:
                 candidates = from_first_intact(bucket, candidates)

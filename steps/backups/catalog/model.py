@@ -42,6 +42,7 @@ class Backup:
         base_problem: What is wrong with that base, such as "lacks files", or an empty string.
         complete_until: See `Manifest`.
         keep: The unexpired request to keep the backup, if there is one.
+        is_released: Whether a person has ended its protection as a backup of an earlier cluster.
     """
 
     name: str
@@ -72,6 +73,7 @@ class Backup:
     base_problem: str = ""
     complete_until: datetime | None = None
     keep: Keep | None = None
+    is_released: bool = False
 
     @property
     def data_time(self) -> datetime:

@@ -4,7 +4,8 @@ The `keep-*` rules select the backups to keep, and `max-age-days` and `max-count
 following backups are always kept: the newest, the newest that passed verification, the newest that has not failed
 verification, and any backup that is being read. Dumps and physical backups are evaluated separately. A base is kept
 for as long as one of its differentials is, whatever the limits say. A backup that a person has asked to keep is kept in
-addition to all these, so it displaces none of them.
+addition to all these, so it displaces none of them. So is the last good backup of an earlier cluster with the same
+name, up to `max-age-days`.
 """
 
 from __future__ import annotations
@@ -121,6 +122,7 @@ class Candidate:
         base: The name of the base that a differential needs.
         needed_by: Backups that need it, but are not candidates, such as those of other installations.
         request: A description of the request to keep it, or an empty string.
+        earlier_cluster: A number that the unreleased backups of one earlier cluster share, or 0 for other backups.
     """
 
     name: str
@@ -136,6 +138,7 @@ class Candidate:
     base: str = ""
     needed_by: tuple[str, ...] = ()
     request: str = ""
+    earlier_cluster: int = 0
 
 
 @dataclass(frozen=True)
@@ -215,16 +218,28 @@ def _decide(ordered: Sequence[Candidate], rules: RetentionRules, now: datetime) 
     decisions = _with_bases(ordered, decisions)
     with_spare = _with_bases(ordered, _with_spare(ordered, decisions))
     by_rules = with_spare if _fits_limits(ordered, decisions, with_spare, rules, now) else decisions
-    return _with_requested(ordered, by_rules)
+    return _with_requested(ordered, by_rules, _last_of_earlier_clusters(ordered, rules, now))
 
 
-def _with_requested(ordered: Sequence[Candidate], by_rules: Sequence[Decision]) -> list[Decision]:
-    """Also keep the backups that a person has asked to keep, and their bases."""
+def _last_of_earlier_clusters(ordered: Sequence[Candidate], rules: RetentionRules, now: datetime) -> set[str]:
+    last: dict[int, str] = {}
+    for candidate in ordered:
+        is_too_old = rules.max_age_days and now - candidate.moment > timedelta(days=rules.max_age_days)
+        if candidate.earlier_cluster and candidate.verdict != "FAIL" and not is_too_old:
+            last.setdefault(candidate.earlier_cluster, candidate.name)
+    return set(last.values())
+
+
+def _with_requested(ordered: Sequence[Candidate], by_rules: Sequence[Decision], earlier: set[str]) -> list[Decision]:
+    """Also keep the backups that a person has asked to keep, those in `earlier`, and their bases."""
     decisions = list(by_rules)
     for index, (candidate, decision) in enumerate(zip(ordered, by_rules, strict=True)):
+        other_reasons = decision.reasons if decision.keep else ()
         if candidate.request:
-            other_reasons = decision.reasons if decision.keep else ()
             decisions[index] = Decision(candidate.name, True, (candidate.request, *other_reasons), "requested")
+        elif candidate.name in earlier:
+            reason = "the last good backup of an earlier cluster with this name, until it is released"
+            decisions[index] = Decision(candidate.name, True, (reason, *other_reasons), "old cluster")
     pairs = zip(by_rules, _with_bases(ordered, decisions), strict=True)
     return [replace(new, is_only_requested=new.keep and not old.keep) for old, new in pairs]
 

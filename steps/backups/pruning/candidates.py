@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 
 from steps.backups.catalog.bases import dependents_of
+from steps.backups.catalog.earlier_clusters import earlier_series
 from steps.backups.catalog.listing import BACKUP_NAME, Backup, Catalog
 from steps.backups.catalog.retention import Candidate
 
@@ -10,6 +11,8 @@ from steps.backups.catalog.retention import Candidate
 def candidates_of(catalog: Catalog, backups: Sequence[Backup], leases: Mapping[str, Sequence[str]]) -> list[Candidate]:
     """Describe those of a catalog's backups to which the retention rules apply."""
     names = {backup.name for backup in backups}
+    with_same_name = catalog.of(backups[0].cluster, backups[0].namespace) if backups else []
+    earlier = {each.name: number for number, series in enumerate(earlier_series(with_same_name), 1) for each in series}
 
     def other_dependents(backup: Backup) -> tuple[str, ...]:
         return tuple(name for name in dependents_of(catalog, backup) if name not in names) if backup.is_base else ()
@@ -29,6 +32,7 @@ def candidates_of(catalog: Catalog, backups: Sequence[Backup], leases: Mapping[s
             base=backup.base.name if backup.base else "",
             needed_by=other_dependents(backup),
             request=str(backup.keep or ""),
+            earlier_cluster=earlier.get(backup.name, 0),
         )
         for backup in backups
     ]

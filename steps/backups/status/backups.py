@@ -15,7 +15,7 @@ from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.cluster.model.policy.backup_schedule import backup_limit
 from steps.cluster.model.policy.mirror import declared_mirror
 from steps.cluster.model.policy.production import is_production
-from steps.core.advice import Advice, manual
+from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import StepError
 from steps.core.submission import submit
 from steps.core.text import counted
@@ -56,6 +56,7 @@ class BackupStatus:
         base_problems: A sentence for each differential whose base has a problem, newest first.
         is_superseded: Whether there is a usable backup that is newer than all of those.
         incomplete: The backups after the newest usable one that lack files.
+        of_earlier_clusters: The last backups of earlier clusters with this name that are neither kept nor released.
     """
 
     backups: bool
@@ -73,6 +74,7 @@ class BackupStatus:
     base_problems: tuple[str, ...] = ()
     is_superseded: bool = False
     incomplete: tuple[str, ...] = ()
+    of_earlier_clusters: tuple[str, ...] = ()
 
     def catch_up(self, runbook: str, reason: str) -> list[Advice]:
         """Return the advice to make up for a scheduled run, and to find out why it is missing."""
@@ -141,6 +143,8 @@ def backup_status(cluster: Cluster, catalog: Catalog | str, limit: timedelta = B
     )
     if isinstance(catalog, str):
         return replace(status, error=catalog)
+    from steps.backups.catalog.earlier_clusters import unreviewed_backups
+
     own_backups = catalog.latest(cluster.name, cluster.namespace, physical=True)
     incomplete = tuple(backup.name for backup in own_backups if backup.name in catalog.incomplete)
     own_backups = [backup for backup in own_backups if backup.name not in incomplete]
@@ -150,6 +154,7 @@ def backup_status(cluster: Cluster, catalog: Catalog | str, limit: timedelta = B
     return replace(
         status,
         incomplete=incomplete,
+        of_earlier_clusters=tuple(unreviewed_backups(catalog, cluster.name, cluster.namespace)),
         base_problems=tuple(backup.describe_base_problem() for backup in broken),
         is_superseded=bool(broken and usable and usable.begin > broken[0].begin),
         newest=now - usable.data_time if usable else None,
@@ -182,7 +187,25 @@ def judge_backups(status: BackupStatus) -> list[Finding]:
         *_judge_bases(status),
         *_judge_omitted_views(status),
         *_judge_verification(status),
+        *_judge_earlier_clusters(status),
     ]
+
+
+def _judge_earlier_clusters(status: BackupStatus) -> list[Finding]:
+    if not status.of_earlier_clusters:
+        return []
+    from steps.backups.catalog.earlier_clusters import release_command
+
+    keeps = []
+    releases = []
+    for name in status.of_earlier_clusters:
+        keep = f"If you may need its data, keep it:\ntiphys backups keep {name} -n {status.namespace}"
+        keeps.append(manual(keep, f"{name} is the last good backup of an earlier cluster named {status.cluster}."))
+        release = f"If you no longer need its data, release it:\n{release_command(name, status.namespace)}"
+        releases.append(manual(release, f"After a release, pruning can delete {name}.", Risk.DATA_LOSS))
+    seen = f"an earlier cluster with this name has left {first(status.of_earlier_clusters, 3)}"
+    means = "this cluster and its backups may lack that data"
+    return [Finding("earlier-cluster", WARNING, seen, means, advice=[*keeps, *releases])]
 
 
 def _judge_files(status: BackupStatus) -> list[Finding]:
