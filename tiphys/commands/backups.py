@@ -204,7 +204,7 @@ def keep(cluster: Cluster, name: str, days: int, note: str | None, endpoint: str
     """Keep backup NAME, whatever the retention rules say."""
     from steps.backups.catalog.keep import keep_backup
 
-    with _open_backup(cluster, name, endpoint) as (bucket, backup):
+    with _open_backup(cluster, name, endpoint) as (bucket, _, backup):
         current_note = backup.keep.note if backup.keep else ""
         request = keep_backup(bucket, name, backup.namespace, days, current_note if note is None else note)
     click.echo(f"{name} is {request}")
@@ -216,15 +216,17 @@ def keep(cluster: Cluster, name: str, days: int, note: str | None, endpoint: str
 @cluster_options
 def release(cluster: Cluster, name: str, endpoint: str | None) -> None:
     """Let the retention rules apply to backup NAME again."""
+    from steps.backups.catalog.earlier_clusters import release_earlier
     from steps.backups.catalog.keep import release_backup
 
-    with _open_backup(cluster, name, endpoint) as (bucket, _):
+    with _open_backup(cluster, name, endpoint) as (bucket, catalog, backup):
         was_kept = release_backup(bucket, name)
+        was_kept |= release_earlier(bucket, catalog, backup)
     click.echo(f"The retention rules apply to {name} again." if was_kept else f"{name} was not kept on request.")
 
 
 @contextmanager
-def _open_backup(cluster: Cluster, name: str, endpoint: str | None) -> Iterator[tuple[Bucket, Backup]]:
+def _open_backup(cluster: Cluster, name: str, endpoint: str | None) -> Iterator[tuple[Bucket, Catalog, Backup]]:
     from steps.backups.catalog.listing import read_catalog
     from tiphys.clients.location import location_of, open_location
 
@@ -235,7 +237,7 @@ def _open_backup(cluster: Cluster, name: str, endpoint: str | None) -> Iterator[
             raise ToolError(_explain_missing(catalog, name, None))
         if backup.namespace != cluster.namespace:
             raise ToolError(f"{name} belongs to another namespace; add -n {backup.namespace}")
-        yield bucket, backup
+        yield bucket, catalog, backup
 
 
 def _spans(bucket: Bucket, finished: list[Backup]) -> dict[str, Span]:

@@ -26,6 +26,7 @@ from steps.backups.binlogs.recovery_plan import (
     stored_pieces,
 )
 from steps.backups.binlogs.values import parse_gtid, parse_gtids, parse_moment
+from steps.backups.catalog.earlier_clusters import warn_of_earlier_clusters
 from steps.backups.catalog.foreign_dumps import is_foreign
 from steps.backups.catalog.listing import Backup, Catalog, find_backup, read_catalog
 from steps.backups.catalog.missing_files import from_first_intact, has_all_files
@@ -182,6 +183,7 @@ def _usable_catalog(catalog: Catalog, backup: str, physical: Collection[str]) ->
 def _requested_backups(bucket: Bucket, catalog: Catalog, backup: str, cluster: str, namespace: str) -> list[Backup]:
     """Return the named backup, which can be another cluster's, or those that ``latest`` may choose from."""
     if backup == "latest":
+        warn_of_earlier_clusters(catalog, cluster, namespace)
         backups = catalog.latest(cluster, namespace, physical=True)
     else:
         backups = [item for item in catalog.backups if item.name == backup]

@@ -1,15 +1,22 @@
 """Tests that a kept backup survives the pruning of its own bucket and of the mirror."""
 
+import shlex
+from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from click.testing import CliRunner
 
 from steps.backups.catalog.keep import Keep, keep_backup, keep_key, release_backup, write_keep
-from steps.backups.catalog.listing import finished_backups
+from steps.backups.catalog.listing import find_backup, finished_backups, read_catalog
 from steps.backups.pruning.removal import remove
+from steps.backups.status.backups import backup_status, judge_backups
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import StepError
 from steps.runbooks.prune_backups.step import prune_backups
 from tests.help.backups.mirror import ONLY_NEWEST
+from tests.help.s3.pieces import GeneratedArchive
+from tiphys.cli import cli
 
 
 @pytest.fixture
@@ -58,3 +65,36 @@ def test_request_that_is_late_or_damaged_still_protects(site, prune):
     assert prune() == [newest, damaged, late]
     with pytest.raises(StepError, match="delete"):
         keep_backup(site.source, gone, "tiphys", 1, "")
+
+
+def advised_commands(bucket):
+    shop = Cluster(metadata={"name": "shop", "namespace": "tiphys", "labels": {"tiphys.dev/backups": "on"}})
+    findings = judge_backups(backup_status(shop, read_catalog(bucket)))
+    advice = [each for finding in findings if finding.check == "earlier-cluster" for each in finding.advice]
+    return [each.manual.splitlines()[-1] for each in advice]
+
+
+@pytest.mark.slow
+def test_last_backup_of_an_earlier_cluster_stays_until_it_is_released(site, prune, monkeypatch, capsys):
+    monkeypatch.setattr("tiphys.clients.location.open_location", lambda *_: nullcontext(site.source))
+    earlier = GeneratedArchive(site.source, cluster="shop", days=30).add(3)
+    older_key = f"backups/{earlier.back_up(2)}/tiphys.json"
+    older_manifest = site.source.get(older_key)
+    last = earlier.back_up(3)
+    *_, newest = (site.back_up() for _ in range(4))
+    site.mirror(min_age_days=0, **ONLY_NEWEST)
+    assert prune() == site.listed() == [newest, last]
+    assert not site.source.keys(site.made.archive.manifest_key(1))
+
+    keep, release = advised_commands(site.source)
+    assert find_backup(site.source, "latest", "shop", "tiphys").prefix == f"backups/{newest}/"
+    assert f"`{release}`" in capsys.readouterr().err
+    site.source.put(older_key, older_manifest)  # It must not take the place of the released backup.
+    for command in (keep, release):
+        assert CliRunner().invoke(cli, shlex.split(command)[1:]).exit_code == 0
+        assert not advised_commands(site.source)
+    assert prune() == [newest]
+
+    site.copy.put(f"verifications/{last}/released", b"")
+    site.mirror()
+    assert site.listed() == [newest]
