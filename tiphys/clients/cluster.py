@@ -16,7 +16,8 @@ from typing import Any
 
 from steps.clients.kube.api import KubeApi, Object
 from steps.clients.kube.bodies import decode_secret, parse_status, without_empty
-from steps.clients.kube.connection import READ_SECONDS, Connection, NoAnswer, read_body
+from steps.clients.kube.connection import READ_SECONDS, NoAnswer, read_body
+from steps.clients.kube.kubeconfig import Kubeconfig
 from steps.cluster.model.client import RESOURCES
 from steps.cluster.model.labels import INTERNAL_LABEL
 from tiphys.errors import Busy, Conflict, Forbidden, NotFound, ToolError, Unreachable
@@ -25,6 +26,7 @@ from tiphys.suggest import nearest
 
 ARGO = "/apis/argoproj.io/v1alpha1"
 MYSQL = "/apis/mysql.oracle.com/v2"
+_DEFAULT_KUBECONFIG = "~/.kube/config"
 FROM_ENVIRONMENT = "it is set by $KUBECONFIG; run `unset KUBECONFIG` to use the local platform"
 
 
@@ -33,7 +35,7 @@ class Address:
     """The selected cluster and namespace.
 
     Attributes:
-        kubeconfig: Kubeconfig file, or None for the user's default.
+        kubeconfig: Kubeconfig file, or a list of them as in KUBECONFIG, or None for the user's default.
         platform: Settings of the local platform, or None for any other cluster.
         namespace: Namespace of Tiphys, or None for the namespace of the kubeconfig's current context.
         by_environment: Whether the file was selected by the KUBECONFIG variable.
@@ -46,12 +48,8 @@ class Address:
 
     def context_and_namespace(self) -> tuple[str, str]:
         """Read the current context's name and the selected namespace, without logging in."""
-        from kubernetes import config
-
-        loader: Any = config
-        _, active = loader.list_kube_config_contexts(config_file=self.kubeconfig and str(self.kubeconfig))
-        selected = self.namespace or (active.get("context") or {}).get("namespace") or NAMESPACE
-        return active["name"], safe(selected, "namespace")
+        merged = Kubeconfig(str(self.kubeconfig or _DEFAULT_KUBECONFIG))
+        return merged.context, safe(self.namespace or merged.namespace or NAMESPACE, "namespace")
 
 
 def address(kubeconfig: str | None, namespace: str | None) -> Address:
@@ -64,9 +62,15 @@ def address(kubeconfig: str | None, namespace: str | None) -> Address:
     selected = kubeconfig or os.environ.get("KUBECONFIG") or None
     if selected is None and settings.kubeconfig.exists():
         selected = str(settings.kubeconfig)
-    path = Path(selected).expanduser().absolute() if selected else None
+    path = _absolute(selected) if selected else None
     local = path is not None and path.resolve() == settings.kubeconfig.resolve()
     return Address(path, settings if local else None, namespace, by_environment=not kubeconfig and not local)
+
+
+def _absolute(paths: str) -> Path:
+    """Make each entry of a list of files absolute, and drop the empty ones unless there is no other."""
+    files = [str(Path(entry).expanduser().absolute()) for entry in paths.split(os.pathsep) if entry]
+    return Path(os.pathsep.join(files) or paths)
 
 
 def safe(name: str, noun: str = "run or template") -> str:
@@ -98,28 +102,24 @@ class Cluster:
     def __init__(self, where: Address):
         """Load the kubeconfig without contacting the cluster."""
         from kubernetes import config
-        from kubernetes.client.configuration import Configuration
         from yaml import YAMLError
 
         self.where = where
-        settings = Configuration()
-        loader: Any = config
         file = str(where.kubeconfig) if where.kubeconfig else None
         hint = "start a platform with `tiphys up`, or use --kubeconfig"
         if where.by_environment and file:
             hint = f"{FROM_ENVIRONMENT}, or use --kubeconfig or --home"
-        path = file or config.KUBE_CONFIG_DEFAULT_LOCATION
-        if not any(Path(entry).expanduser().exists() for entry in path.split(os.pathsep)):
+        path = file or _DEFAULT_KUBECONFIG
+        if not any(Path(entry).expanduser().exists() for entry in path.split(os.pathsep) if entry):
             raise ToolError(f"there is no kubeconfig{f' {file}' if file else ''}; {hint}")
         try:
-            loader.load_kube_config(config_file=file, client_configuration=settings)
+            self._connection = Kubeconfig(path).connect()
             _, self.namespace = where.context_and_namespace()
         except (config.ConfigException, OSError, ValueError) as error:
             raise ToolError(f"the kubeconfig {path} cannot be read: {str(error).rstrip('.')}; {hint}") from error
         except (YAMLError, TypeError, AttributeError, KeyError) as error:
             # The Kubernetes client raises these errors if the file is empty or is not a kubeconfig.
             raise ToolError(f"{path} is not a valid kubeconfig; {hint}") from error
-        self._connection = Connection(settings)
 
     @property
     def host(self) -> str:
@@ -207,15 +207,11 @@ class Cluster:
 
     def open_port_forward(self, pod: str, port: int) -> Any:
         """Return a WebSocket to a port of a pod. See `tiphys.clients.port_forward`."""
-        from kubernetes.stream import ws_client
         from websocket import WebSocketBadStatusException, WebSocketException
 
-        client: Any = ws_client  # The official Kubernetes client has no type hints for this module.
         path = path_to("pods", self.namespace, f"{safe(pod, 'pod')}/portforward")
-        headers = self._connection.headers() | {"sec-websocket-protocol": "v4.channel.k8s.io"}
         try:
-            url = client.get_websocket_url(f"{self.host}{path}?ports={port}")
-            return client.create_websocket(self._connection.settings, url, headers)
+            return self._connection.open_websocket(f"{self.host}{path}?ports={port}", "v4.channel.k8s.io")
         except WebSocketBadStatusException as error:
             if error.status_code == 403:
                 raise Forbidden(

@@ -7,7 +7,7 @@ classes are not used, because importing them takes a second or more and their mo
 from __future__ import annotations
 
 import ssl
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import urlencode
 
@@ -27,9 +27,13 @@ class NoAnswer(Exception):
 class Connection:
     """A thread-safe connection pool for an API server. `settings` is the official client's ``Configuration``."""
 
-    def __init__(self, settings: Any) -> None:
+    impersonation: Sequence[tuple[str, str]] = ()
+    """The Impersonate-* headers that every request must have. A name can occur more than once."""
+
+    def __init__(self, settings: Any, impersonation: Sequence[tuple[str, str]] = ()) -> None:
         from kubernetes.client.api_client import ApiClient
 
+        self.impersonation = impersonation
         settings.retries = False
         # The default pool size is based on the CPU count and is too small for concurrent evictions.
         settings.connection_pool_maxsize = CONNECTIONS
@@ -86,11 +90,36 @@ class Connection:
         except (urllib3.exceptions.HTTPError, OSError) as error:
             raise NoAnswer(innermost_reason(error)) from error
 
+    def open_websocket(self, url: str, protocol: str) -> Any:
+        """Open a WebSocket. The official client's function for this would drop the impersonation headers."""
+        import certifi
+        from kubernetes.stream import ws_client
+        from websocket import create_connection
+
+        client: Any = ws_client  # The official Kubernetes client has no type hints for this module.
+        headers = [*self.headers().items(), *self.impersonation, ("sec-websocket-protocol", protocol)]
+        settings = self.settings
+        tls = {
+            "cert_reqs": ssl.CERT_REQUIRED if settings.verify_ssl else ssl.CERT_NONE,
+            "ca_certs": settings.ssl_ca_cert or certifi.where(),
+            "certfile": settings.cert_file,
+            "keyfile": settings.key_file,
+            "server_hostname": settings.tls_server_name,
+        }
+        proxy = client.websocket_proxycare({}, settings, url, None) if settings.proxy else {}
+        lines = [f"{name}: {value}" for name, value in headers]
+        return create_connection(client.get_websocket_url(url), header=lines, sslopt=tls, **proxy)
+
     def _send(self, method: str, url: str, headers: dict[str, str], body: Any, seconds: float | None) -> Any:
         from kubernetes.client.exceptions import ApiException
+        from urllib3 import HTTPHeaderDict
 
+        fields = HTTPHeaderDict(headers)
+        for name, value in self.impersonation:
+            # http.client writes Latin-1, but the API server reads UTF-8.
+            fields.add(name, value.encode().decode("latin-1"))
         try:
-            return self._api.call_api(method, url, headers, body, _request_timeout=(CONNECT_SECONDS, seconds)).response
+            return self._api.call_api(method, url, fields, body, _request_timeout=(CONNECT_SECONDS, seconds)).response
         except ApiException as error:
             raise NoAnswer(innermost_reason(error)) from error
 
