@@ -13,6 +13,7 @@ from urllib.parse import urlencode
 from steps.clients.kube.bodies import access_review, decode_secret, delete_options, eviction, without_empty
 from steps.clients.kube.connection import Connection, NoAnswer, read_body
 from steps.clients.kube.errors import NotFound, Unreachable, error_for_status
+from steps.clients.kube.kubeconfig import Kubeconfig
 from steps.core import fence
 from steps.core.activity import working
 from steps.core.errors import BadParameters, Temporary
@@ -227,6 +228,8 @@ class KubeApi:
         url = f"{self._connection.host}{self.path('pods', pod, 'exec')}?{urlencode(query)}"
         action = f"exec {command[0]!r} in container {container} of pod {pod}"
         fence.before_request()
+        if self._connection.impersonation:  # WSClient would drop the headers, and act with the user's own rights.
+            raise BadParameters(f"Cannot {action}: exec does not support `as` in a kubeconfig. Use another context.")
         try:
             websocket: Any = ws_client  # The official Kubernetes client has no type hints for this module.
             url = websocket.get_websocket_url(url)
@@ -314,9 +317,8 @@ def open_connection() -> Connection:
     path = os.environ.get("KUBECONFIG")
     try:
         if path:
-            loader.load_kube_config(config_file=path, client_configuration=settings)
-        else:
-            loader.load_incluster_config(client_configuration=settings)
+            return Kubeconfig(path).connect()
+        loader.load_incluster_config(client_configuration=settings)
     except config.ConfigException as error:
         cause = f"KUBECONFIG={path} is not usable" if path else "KUBECONFIG is not set and this is not running in a pod"
         raise BadParameters(
@@ -333,10 +335,9 @@ def own_namespace() -> str:
     """
     from kubernetes import config
 
-    loader: Any = config
     try:
         if path := os.environ.get("KUBECONFIG"):
-            return str(loader.list_kube_config_contexts(path)[1]["context"].get("namespace") or "default")
+            return Kubeconfig(path).namespace or "default"
         return Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace").read_text().strip()
     except (config.ConfigException, OSError) as error:
         raise BadParameters("This process runs in no pod, and KUBECONFIG names no usable file.") from error
