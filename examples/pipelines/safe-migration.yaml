@@ -49,8 +49,33 @@ spec:
         parameters:
           - name: cluster
       serviceAccountName: migrations
+      # Pod Security `restricted` and quotas need these settings, also for the two containers that Argo adds.
+      securityContext: &pod-security
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile: {type: RuntimeDefault}
+      podSpecPatch: &argo-containers |
+        {
+          "initContainers": [{
+            "name": "init",
+            "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
+            "resources": {"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"cpu": "500m", "memory": "512Mi"}}
+          }],
+          "containers": [{
+            "name": "wait",
+            "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
+            "resources": {"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"cpu": "500m", "memory": "512Mi"}}
+          }]
+        }
       container:
         image: ghcr.io/tiphys/step:0.8.0
+        securityContext: &container-security
+          allowPrivilegeEscalation: false
+          capabilities: {drop: [ALL]}
+        resources: &resources
+          requests: {cpu: 50m, memory: 128Mi}
+          limits: {cpu: "1", memory: 512Mi}
         env:
           - name: ROUTER
             value: $({{=upper(replace(inputs.parameters.cluster, '-', '_'))}}_SERVICE_HOST)
@@ -74,12 +99,19 @@ spec:
 
             login = {key: environ[key] for key in ("user", "password", "database")}
             with connect(host=environ["ROUTER"], port=6446, autocommit=True, use_pure=True, **login) as connection:
-                connection.cursor().execute(environ["SQL"])
+                cursor = connection.cursor(buffered=True)
+                cursor.execute(environ["SQL"])
+                while cursor.nextset():  # A later statement's error is raised only when its result is read.
+                    pass
 
     - name: remove-copy
       serviceAccountName: tiphys-verifications
+      securityContext: *pod-security
+      podSpecPatch: *argo-containers
       container:
         image: ghcr.io/tiphys/step:0.8.0
+        securityContext: *container-security
+        resources: *resources
         args: ["{{workflow.namespace}}", *copy]
         command:
           - python

@@ -3,8 +3,8 @@
 `python safe_migration.py` prints the WorkflowTemplate. safe-migration.yaml is the same in YAML.
 """
 
-from hera.workflows import Container, Env, Parameter, SecretEnv, Step, Steps, WorkflowTemplate
-from hera.workflows.models import TemplateRef
+from hera.workflows import Container, Env, Parameter, Resources, SecretEnv, Step, Steps, WorkflowTemplate
+from hera.workflows.models import Capabilities, PodSecurityContext, SeccompProfile, SecurityContext, TemplateRef
 
 IMAGE = "ghcr.io/tiphys/step:0.8.0"
 CLUSTER = "{{workflow.parameters.cluster}}"
@@ -12,13 +12,43 @@ COPY = "copy-{{=split(workflow.uid, '-')[0]}}"
 ROUTER = "$({{=upper(replace(inputs.parameters.cluster, '-', '_'))}}_SERVICE_HOST)"
 LOGIN = ("user", "password", "database")
 
+# Pod Security `restricted` and quotas need these settings, also for the two containers that Argo adds.
+ARGO_CONTAINERS = """\
+{
+  "initContainers": [{
+    "name": "init",
+    "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
+    "resources": {"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"cpu": "500m", "memory": "512Mi"}}
+  }],
+  "containers": [{
+    "name": "wait",
+    "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
+    "resources": {"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"cpu": "500m", "memory": "512Mi"}}
+  }]
+}
+"""
+RESTRICTED = {
+    "pod_security_context": PodSecurityContext(
+        run_as_non_root=True,
+        run_as_user=65532,
+        run_as_group=65532,
+        seccomp_profile=SeccompProfile(type="RuntimeDefault"),
+    ),
+    "pod_spec_patch": ARGO_CONTAINERS,
+    "security_context": SecurityContext(allow_privilege_escalation=False, capabilities=Capabilities(drop=["ALL"])),
+    "resources": Resources(cpu_request="50m", memory_request="128Mi", cpu_limit="1", memory_limit="512Mi"),
+}
+
 MIGRATE = """\
 from os import environ
 from mysql.connector import connect
 
 login = {key: environ[key] for key in ("user", "password", "database")}
 with connect(host=environ["ROUTER"], port=6446, autocommit=True, use_pure=True, **login) as connection:
-    connection.cursor().execute(environ["SQL"])
+    cursor = connection.cursor(buffered=True)
+    cursor.execute(environ["SQL"])
+    while cursor.nextset():  # A later statement's error is raised only when its result is read.
+        pass
 """
 
 REMOVE_COPY = """\
@@ -68,6 +98,7 @@ with WorkflowTemplate(
             Env(name="SQL", value="{{workflow.parameters.sql}}"),
             *(SecretEnv(name=key, secret_name="{{workflow.parameters.secret}}", secret_key=key) for key in LOGIN),
         ],
+        **RESTRICTED,
     )
     Container(
         name="remove-copy",
@@ -75,6 +106,7 @@ with WorkflowTemplate(
         image=IMAGE,
         command=["python", "-c", REMOVE_COPY],
         args=["{{workflow.namespace}}", COPY],
+        **RESTRICTED,
     )
 
 if __name__ == "__main__":

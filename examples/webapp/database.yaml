@@ -50,6 +50,7 @@ spec:
           cpu: 50m
           memory: 64Mi
         limits:
+          cpu: "1"
           memory: 128Mi
       securityContext:
         allowPrivilegeEscalation: false

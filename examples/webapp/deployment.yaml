@@ -68,6 +68,7 @@ spec:
               cpu: 50m
               memory: 64Mi
             limits:
+              cpu: "1"
               memory: 256Mi
           securityContext:
             allowPrivilegeEscalation: false

@@ -105,6 +105,7 @@ spec:
               cpu: 100m
               memory: 192Mi
             limits:
+              cpu: "2"
               memory: 512Mi
           securityContext:
             allowPrivilegeEscalation: false

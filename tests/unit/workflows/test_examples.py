@@ -1,7 +1,8 @@
-"""The example applications use valid Kubernetes fields and meet the restricted Pod Security level."""
+"""The examples use valid Kubernetes fields, and meet the restricted Pod Security level and a quota."""
 
 from __future__ import annotations
 
+import json
 import re
 import runpy
 from collections.abc import Iterator
@@ -12,6 +13,7 @@ import pytest
 import yaml
 
 from tests.help import PROJECT
+from tests.help.workflows.rendered_templates import built
 from workflows.building.containers import IMAGE
 
 EXAMPLES = PROJECT / "examples"
@@ -80,24 +82,63 @@ def test_example_manifests_match_the_kubernetes_schema(folder: str) -> None:
         assert list(schema_errors(document, model_of(document).__name__, document["kind"])) == []
 
 
-@pytest.mark.parametrize("folder", FOLDERS)
-def test_example_pods_meet_the_restricted_pod_security_level(folder: str) -> None:
-    assert len(pods(folder)) == {"webapp": 2, "wordpress": 1}[folder]
-    for name, spec in pods(folder):
+def pod_of_step(template):
+    """Return the pod that Argo builds, if its controller has no settings for the containers that it adds."""
+    if reference := template.get("templateRef"):
+        runbook = built(reference["name"])
+        [template] = [each for each in runbook["spec"]["templates"] if each["name"] == reference["template"]]
+    patch = json.loads(template.get("podSpecPatch", "{}"))
+    main = {**(template.get("container") or template["script"]), "name": "main"}
+    return {
+        "securityContext": template.get("securityContext", {}),
+        "volumes": template.get("volumes", []),
+        "initContainers": patch.get("initContainers", [{"name": "init"}]),
+        "containers": [*patch.get("containers", [{"name": "wait"}]), main],
+    }
+
+
+def pods_within(value):
+    if isinstance(value, list):
+        for each in value:
+            yield from pods_within(each)
+    elif isinstance(value, dict):
+        if "containers" in value:
+            yield value
+        elif value.keys() & {"container", "script", "templateRef"}:
+            yield pod_of_step(value)
+        else:
+            yield from pods_within(list(value.values()))
+
+
+def all_pods():
+    for file in sorted(EXAMPLES.rglob("*.yaml")):
+        without_helm = re.sub(r"\{\{ .*? }}", "value", file.read_text())
+        for spec in pods_within(list(yaml.safe_load_all(without_helm))):
+            yield file.relative_to(EXAMPLES), spec
+
+
+def test_example_pods_meet_the_restricted_pod_security_level_and_a_quota():
+    found = list(all_pods())
+    assert len(found) == 9
+    for file, spec in found:
         context = spec["securityContext"]
-        assert context["runAsNonRoot"] is True and context["runAsUser"] > 0, name
-        assert context["seccompProfile"] == {"type": "RuntimeDefault"}, name
-        assert spec["automountServiceAccountToken"] is False
+        assert context["runAsNonRoot"] is True and context.get("runAsUser") != 0, file
+        assert context["seccompProfile"] == {"type": "RuntimeDefault"}, file
         assert {each["name"] for each in context.get("sysctls", [])} <= {"net.ipv4.ip_unprivileged_port_start"}
         assert not {"hostNetwork", "hostPID", "hostIPC"} & set(spec)
         for volume in spec.get("volumes", []):
             assert set(volume) & {"emptyDir", "persistentVolumeClaim"}, volume
-        for container in spec["containers"]:
-            container_context = container["securityContext"]
-            assert container_context["allowPrivilegeEscalation"] is False and container_context["capabilities"] == {
-                "drop": ["ALL"]
-            }
-            assert container["resources"]["requests"] and container["resources"]["limits"]["memory"]
+        for container in [*spec.get("initContainers", []), *spec["containers"]]:
+            assert container["securityContext"]["allowPrivilegeEscalation"] is False, file
+            assert container["securityContext"]["capabilities"] == {"drop": ["ALL"]}, file
+            for kind in ("requests", "limits"):
+                assert container["resources"][kind].keys() >= {"cpu", "memory"}, file
+
+
+@pytest.mark.parametrize("folder", FOLDERS)
+def test_applications_set_a_user_and_have_no_service_account_token(folder):
+    assert all(spec["securityContext"]["runAsUser"] for _, spec in pods(folder))
+    assert {spec["automountServiceAccountToken"] for _, spec in pods(folder)} == {False}
 
 
 @pytest.mark.parametrize("folder", FOLDERS)

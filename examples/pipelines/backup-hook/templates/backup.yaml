@@ -34,6 +34,7 @@ spec:
                   fieldPath: metadata.labels['batch.kubernetes.io/controller-uid']
           resources:
             requests: {cpu: 50m, memory: 128Mi}
+            limits: {cpu: "1", memory: 512Mi}
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
