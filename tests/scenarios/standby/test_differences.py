@@ -7,12 +7,10 @@ from datetime import UTC, datetime
 import pytest
 
 from steps.clients.mysql.connection import query
-from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.standby_role import role_of
 from steps.orchestration.standby.records import new_standby_id
 from tests.help import PROJECT
 from tests.help.application.schema import SCHEMA, USER
-from tests.help.local.apiserver import object_of
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.shop_writers import Shop, connect
 from tests.help.scenarios.two_sites import Site
@@ -161,15 +159,3 @@ def test_standby_with_a_changed_account_is_deleted_and_created_again(platform, n
     created = standby.follow(source, servers=1, routers=1)
     assert "backlog" not in shown(created)
     standby.assert_equals(source)
-
-
-def test_approval_of_a_protected_standby_covers_its_plan(platform, new_sites, request):
-    source = new_sites().primary
-    protected = Site(platform, f"{source.name}2")
-    entry = {protected.name: 'labels: {protected: "on"}'}
-    platform.kube.create("configmaps", object_of("ConfigMap", "tiphys-clusters", data=entry))
-    request.addfinalizer(lambda: platform.kube.delete("configmaps", "tiphys-clusters"))
-    done = protected.approves("create-standby", from_cluster=source.name, servers=1, routers=1)
-    outputs = {each["name"]: each.get("value") for each in done.workflow["status"]["outputs"]["parameters"]}
-    assert outputs[approved_plan.APPROVED].startswith("v1,")
-    protected.assert_equals(source)

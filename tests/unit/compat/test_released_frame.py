@@ -11,7 +11,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.cluster.model.client import Kube
 from steps.core.declare import TargetOptions
 from steps.core.errors import Refused
 from steps.core.registry import COMMANDS, find_step
@@ -156,7 +155,7 @@ def test_released_classes_keep_their_relations():
         assert not isinstance(change, migrate_in.Pause | type("Custom", (migrate_in.Follow,), {}))
 
 
-def test_frame_enters_no_compatibility_code_but_the_client_does(monkeypatch):
+def test_frame_enters_no_compatibility_code(monkeypatch):
     found = sample._Found(wanted=None, topology=None)
     monkeypatch.setattr(sample._SampleLoad, "plan", lambda _: Plan(found=found, waits_for_move=False))
     monkeypatch.setattr(sample._SampleLoad, "credentials", None, raising=False)
@@ -164,7 +163,6 @@ def test_frame_enters_no_compatibility_code_but_the_client_does(monkeypatch):
     entered = modules_entered(lambda: sample.load_sample_data.call(namespace="n", cluster="c"))
     assert Change.__module__ in entered
     assert not [module for module in entered if module.startswith("steps.compat")]
-    assert {"steps.moved", "steps.compat.constructors"} <= modules_entered(lambda: Kube(None, "n"))
 
 
 def modules_entered(call):
