@@ -88,7 +88,7 @@ e2e: setup ## Run the runbooks on a cluster with Argo and the operator: make e2e
 		--wordpress-image '$(call given,WORDPRESS_IMAGE)' --previous '$(call given,PREVIOUS)' -- $(ARGS)
 
 e2e-parts: setup ## Test evictions and the installer on a cluster, and drain a node: make e2e-parts KUBECONFIG=...
-	@TIPHYS_E2E_KUBECONFIG='$(call given,KUBECONFIG)' pytest tests/cluster
+	@TIPHYS_E2E_KUBECONFIG='$(call given,KUBECONFIG)' pytest --all-tiers tests/cluster
 
 lint: setup ## Check style, types and import layers
 	@ruff check .

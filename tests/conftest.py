@@ -22,6 +22,7 @@ from hypothesis.internal.conjecture import providers
 from steps.core.polling import use_clock
 from tests.help import PROJECT
 from tests.help.programs.needed_programs import require
+from tests.help.suite.default_tier import DefaultTier, has_own_selection
 from tests.help.suite.leftovers import Leftovers
 from tests.help.suite.results import Results, SelectionCount
 from tests.help.suite.selection import check_quick_cases, is_left_out_case, runs_on_both_versions
@@ -58,6 +59,7 @@ ASYNC_SECONDS = 200.0
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--results", type=str, help="File that receives each result, instead of showing the progress.")
+    parser.addoption("--all-tiers", action="store_true", help="Also run the slow tests, variations and soak tests.")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -75,6 +77,8 @@ def pytest_configure(config: pytest.Config) -> None:
     # examples would depend on which tests are selected.
     if config.getoption("hypothesis_profile", None) != "soak":
         pytest.MonkeyPatch().setattr(providers, "is_local_module_file", lambda _path: False)
+    if not has_own_selection(config):
+        config.pluginmanager.register(DefaultTier())
     # With xdist, the main process receives the reports of all workers, but only the workers collect tests.
     worker = getattr(config, "workerinput", {}).get("workerid")
     if worker is None:

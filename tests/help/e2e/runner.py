@@ -96,7 +96,7 @@ def main(tier, pytest_options, kubeconfig, **values):
     folder.mkdir(parents=True)
     recorder = Recorder(options)
     words = ["--verbose", "--capture=no", "--tb=short", f"--junitxml={folder / 'junit.xml'}", TIERS[tier]]
-    code = pytest.main([*words, *pytest_options], plugins=[recorder])
+    code = pytest.main(["--all-tiers", *words, *pytest_options], plugins=[recorder])
     text = f"{recorder.tables(versions)}\n\nThe {tier} tier took {(time.monotonic() - started) / 60:.0f} minutes.\n"
     (folder / "results.md").write_text(text)
     print(f"\n{text}The results are in {folder}.")

@@ -16,10 +16,11 @@ import click
 from tests.help.programs.needed_programs import PARTIAL, is_partial
 from tests.help.suite import machine
 from tests.help.suite.results import MISSING_FEATURE
+from tests.help.suite.selection import NOT_QUICK
 
 UNIT, SCENARIOS, SERVERS = SUITES = ("unit", "scenarios", "servers")
 TIERS = {
-    "quick": "not soak and not variation and not slow",
+    "quick": " and ".join(f"not {marker}" for marker in NOT_QUICK),
     "ci": "not soak and not variation",
     "all": "not soak",
 }

@@ -4,6 +4,8 @@ import re
 
 import pytest
 
+NOT_QUICK = ("soak", "variation", "slow")
+"""The markers that take a test out of the quick tier."""
 SUBJECTS = re.compile(r"binlog|backup|restore|recover|undo|repair")
 WITHOUT_MYSQL = {
     "test_backup_catalog",

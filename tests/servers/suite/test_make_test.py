@@ -153,3 +153,27 @@ def test_misspelled_quick_case_is_an_error(project):
     project.write_test("unit", TIERS.replace('quick_cases("a"', 'quick_cases("A"'))
     code, lines = project.make("unit")
     assert code != 0 and "quick_cases of test_it has {'A'}" in "".join(lines)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "cases"),
+    [
+        ("", "a"),
+        ("tests/servers", "a"),
+        ("tests/unit tests/servers/test_servers.py", "a b c s"),
+        ("tests/servers/test_servers.py::test_it[c]", "c"),
+        ("-k test_it[b]", "b"),
+        ("-m soak", "c"),
+        ("--all-tiers tests/servers", "a b c s"),
+    ],
+)
+def test_pytest_runs_the_quick_tier_unless_tests_are_named(project, arguments, cases):
+    project.write_test("servers", TIERS)
+    code, lines = project.run("pytest", *arguments.split())
+    assert code == 0 and (project.folder / "ran").read_text().split() == cases.split(), lines
+
+
+def test_plain_pytest_names_missing_programs_and_starts_with_the_unit_tests(project):
+    _, lines = project.run("pytest")
+    assert next(line for line in lines if line.startswith("tests/")).startswith("tests/unit/")
+    assert "Missing programs: versitygw. Run `make programs` to install them." in lines
