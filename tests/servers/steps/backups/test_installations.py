@@ -11,6 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from steps.backups.binlogs.recovery_plan import RecoveryTarget
+from steps.backups.catalog.earlier_clusters import release_earlier
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.origin import origin_fields
 from steps.backups.pruning.record import PruneRecord, record_key
@@ -160,12 +161,20 @@ def test_older_backups_under_the_prefix_are_pruned_unless_another_installation_w
     assert name_of(6) not in names(team)
 
 
+def release_oldest(bucket):
+    """A generated archive has its own group, so its backup is the last one of an earlier cluster."""
+    catalog = read_catalog(bucket)
+    assert release_earlier(bucket, catalog, catalog.backups[-1])
+
+
 @pytest.mark.variation
 def test_adoption_is_previewed_remembered_and_limited_to_existing_data(root, team, age, prune):
     generated, _ = archive(root, 200, THEM)
     unknown, adopted = put_backup(root, 9), put_backup(root, 2, owner=THEM)
     put_backup(team, 3, owner=US)
     age()
+    assert prune(team, dry_run=True, adopt=THEM).removed == 1
+    release_oldest(team)
     before = root.keys("")
     assert prune(team, dry_run=True, adopt=THEM).removed == 2 and root.keys("") == before
     assert prune(team, adopt=f" {THEM.upper()},").removed == 2
@@ -199,6 +208,7 @@ def test_installation_that_only_archives_binlogs_is_not_lost(root, age, prune):
     archive(root, 200, THEM)
     put_backup(root, 1, owner=US)
     put_prune_record(root, US, 99, 1)
+    release_oldest(root)
     assert prune(root).removed == 0
     age()
     assert prune(root).removed == 1 and not root.keys("binlogs/")
