@@ -6,7 +6,7 @@ from steps.core.log import log
 _caveats: list[Advice] = []
 
 
-def add_caveat(caveat: Advice, cause: Exception) -> None:
+def add_caveat(caveat: Advice, cause: Exception | str) -> None:
     """Log a warning with its cause, and keep it for the result. Repetitions are ignored."""
     if caveat not in _caveats:
         _caveats.append(caveat)

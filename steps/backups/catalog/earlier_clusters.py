@@ -13,7 +13,8 @@ from steps.backups.catalog.verifications import FAIL
 from steps.backups.documents import dumps
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
-from steps.core.log import log
+from steps.core.advice import manual
+from steps.core.caveats import add_caveat
 
 
 def earlier_series(backups: Sequence[Backup]) -> list[list[Backup]]:
@@ -75,8 +76,6 @@ def release_command(backup: str, namespace: str) -> str:
 def warn_of_earlier_clusters(catalog: Catalog, cluster: str, namespace: str) -> None:
     """Warn a user of `backup=latest`, who may expect the data from before the cluster was recreated."""
     for name in unreviewed_backups(catalog, cluster, namespace):
-        message = (
-            f"An earlier cluster named {cluster} had data that newer backups may lack. To use its last backup, set "
-            f"backup={name}. If you no longer need it, run `{release_command(name, namespace)}`."
-        )
-        log("warning-given", message=message)
+        reason = f"An earlier cluster named {cluster} has left {name}. Newer backups may lack its data."
+        action = f"To use it, set backup={name}. If you no longer need it, let pruning delete it:"
+        add_caveat(manual(f"{action}\n{release_command(name, namespace)}", reason), "backup=latest")

@@ -16,8 +16,10 @@ from functools import partial
 import click
 
 from steps.backups.binlogs.recovery_plan import RecoveryPlan
+from steps.backups.catalog.earlier_clusters import warn_of_earlier_clusters
 from steps.backups.catalog.foreign_dumps import BACKUP
 from steps.backups.catalog.leases import read_lease
+from steps.backups.catalog.listing import read_catalog
 from steps.backups.dump_format.manifest import NotADump
 from steps.backups.like import planned_servers
 from steps.backups.loading.appliers import ApplierFailed
@@ -121,6 +123,10 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
     def choose(self) -> None:
         """Choose the backup and the binlogs. With `latest`, an unfinished restore keeps its backup."""
         options = self.options
+        if self.backup == "latest" and options.chosen:
+            # The result of a run has only the advice of its last step, and not that of find-backup.
+            catalog = read_catalog(self.bucket, leftovers=False)
+            warn_of_earlier_clusters(catalog, options.origin, self.location.namespace)
         if self.cloned and self.resource:
             is_partial = options.schemas or options.tables or options.replace
             is_cloning = "initDB" in self.resource.spec and not self.is_read_only

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from steps.backups.catalog.earlier_clusters import warn_of_earlier_clusters
 from steps.backups.catalog.listing import Backup, parse_backup, read_catalog, read_head
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.source import S3Source
@@ -115,10 +114,9 @@ class NewCluster:
             StepError: Only physical backups match, and none of them can be restored into the requested cluster.
         """
         if backup == "latest":
-            catalog = read_catalog(self.bucket, leftovers=False)
-            namespace = source_namespace or self.kube.namespace
-            warn_of_earlier_clusters(catalog, source_cluster, namespace)
-            found = catalog.latest(source_cluster, namespace, physical=True)
+            found = read_catalog(self.bucket, leftovers=False).latest(
+                source_cluster, source_namespace or self.kube.namespace, physical=True
+            )
         else:
             try:
                 found = [parse_backup(backup, read_head(self.bucket, backup))]

@@ -1,7 +1,7 @@
 """Tests that a kept backup survives the pruning of its own bucket and of the mirror."""
 
 import shlex
-from contextlib import nullcontext
+from contextlib import closing, nullcontext
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -12,8 +12,10 @@ from steps.backups.catalog.listing import find_backup, finished_backups, read_ca
 from steps.backups.pruning.removal import remove
 from steps.backups.status.backups import backup_status, judge_backups
 from steps.cluster.model.resource import Cluster
+from steps.core.caveats import take_caveats
 from steps.core.errors import StepError
 from steps.runbooks.prune_backups.step import prune_backups
+from steps.runbooks.restore.step import RestoreRun, RestoreStepOptions
 from tests.help.backups.mirror import ONLY_NEWEST
 from tests.help.s3.pieces import GeneratedArchive
 from tiphys.cli import cli
@@ -75,7 +77,7 @@ def advised_commands(bucket):
 
 
 @pytest.mark.slow
-def test_last_backup_of_an_earlier_cluster_stays_until_it_is_released(site, prune, monkeypatch, capsys):
+def test_last_backup_of_an_earlier_cluster_stays_until_it_is_released(site, prune, monkeypatch):
     monkeypatch.setattr("tiphys.clients.location.open_location", lambda *_: nullcontext(site.source))
     earlier = GeneratedArchive(site.source, cluster="shop", days=30).add(3)
     older_key = f"backups/{earlier.back_up(2)}/tiphys.json"
@@ -88,7 +90,12 @@ def test_last_backup_of_an_earlier_cluster_stays_until_it_is_released(site, prun
 
     keep, release = advised_commands(site.source)
     assert find_backup(site.source, "latest", "shop", "tiphys").prefix == f"backups/{newest}/"
-    assert f"`{release}`" in capsys.readouterr().err
+    assert take_caveats()[-1].manual.endswith(f"\n{release}")
+    options = RestoreStepOptions(namespace="tiphys", cluster="shop", backup="latest", create=True, chosen=newest)
+    last_step = RestoreRun(options)
+    with closing(last_step.bucket):
+        last_step.choose()
+    assert take_caveats()[-1].manual.endswith(f"\n{release}")
     site.source.put(older_key, older_manifest)  # It must not take the place of the released backup.
     for command in (keep, release):
         assert CliRunner().invoke(cli, shlex.split(command)[1:]).exit_code == 0
