@@ -44,8 +44,12 @@ def earlier_series(backups: Sequence[Backup]) -> list[list[Backup]]:
 def _continues(newer: GtidSet, older: GtidSet) -> bool:
     """Return whether a backup is of the same cluster as an older one, or of a cluster restored from all of that."""
     # A lagging member lacks transactions too, but has none of a new group.
-    has_new_group = bool(newer.parts.keys() - older.parts.keys())
+    has_new_group = bool(_uuids(newer) - _uuids(older))
     return not has_new_group or newer.contains(older)
+
+
+def _uuids(gtids: GtidSet) -> set[str]:
+    return {source.partition(":")[0] for source in gtids.parts}
 
 
 def unreviewed_backups(catalog: Catalog, cluster: str, namespace: str) -> list[str]:

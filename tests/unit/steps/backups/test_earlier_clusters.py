@@ -44,6 +44,7 @@ CASES = {
     "restored from the last backup": (["a:1-9,b:1", "a:1-9", "a:1-5"], []),
     "created from the same seed": (["s:1,b:1", "s:1,a:1"], ["1"]),
     "lagging member": (["a:1-5", "a:1-9"], []),
+    "new tag after lost transactions": (["a:1-5:mysqlsh:1", "a:1-9"], []),
     "errant transaction": (["a:1-9", "a:1-5,m:1"], []),
     "failed verification": (["b:1", ("a:1-9", FAILED), "a:1-5"], ["2"]),
     "partial backup": (["b:1", ("b:1", PARTIAL), ("a:1-9", PARTIAL), "a:1-5"], ["2", "3"]),
