@@ -84,9 +84,9 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--operator-seconds={{inputs.parameters.operator-seconds}}"
-          - "--wait-seconds={{inputs.parameters.wait-seconds}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--operator-seconds={{=replace(inputs.parameters['operator-seconds'], '$', '$' + '$')}}"
+          - "--wait-seconds={{=replace(inputs.parameters['wait-seconds'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -102,6 +102,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -311,6 +323,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK

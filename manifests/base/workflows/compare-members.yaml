@@ -96,11 +96,11 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--include={{inputs.parameters.include}}"
-          - "--exclude={{inputs.parameters.exclude}}"
-          - "--rate-limit={{inputs.parameters.rate-limit}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--include={{=replace(inputs.parameters['include'], '$', '$' + '$')}}"
+          - "--exclude={{=replace(inputs.parameters['exclude'], '$', '$' + '$')}}"
+          - "--rate-limit={{=replace(inputs.parameters['rate-limit'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -117,6 +117,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -233,6 +245,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -285,13 +309,13 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - compare-members
-          - cluster={{inputs.parameters.cluster}}
-          - include={{inputs.parameters.include}}
-          - exclude={{inputs.parameters.exclude}}
-          - rate-limit={{inputs.parameters.rate-limit}}
-          - dry-run={{inputs.parameters.dry-run}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - include={{=replace(inputs.parameters['include'], '$', '$' + '$')}}
+          - exclude={{=replace(inputs.parameters['exclude'], '$', '$' + '$')}}
+          - rate-limit={{=replace(inputs.parameters['rate-limit'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -306,6 +330,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:

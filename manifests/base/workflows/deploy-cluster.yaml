@@ -155,23 +155,23 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--servers={{inputs.parameters.servers}}"
-          - "--routers={{inputs.parameters.routers}}"
-          - "--version={{inputs.parameters.version}}"
-          - "--mycnf={{inputs.parameters.mycnf}}"
-          - "--storage={{inputs.parameters.storage}}"
-          - "--environment={{inputs.parameters.environment}}"
-          - "--drills={{inputs.parameters.drills}}"
-          - "--backups={{inputs.parameters.backups}}"
-          - "--binlogs={{inputs.parameters.binlogs}}"
-          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
-          - "--join-guard={{inputs.parameters.join-guard}}"
-          - "--cpu={{inputs.parameters.cpu}}"
-          - "--memory={{inputs.parameters.memory}}"
-          - "--storage-class={{inputs.parameters.storage-class}}"
-          - "--profile={{inputs.parameters.profile}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
+          - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
+          - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
+          - "--storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}"
+          - "--environment={{=replace(inputs.parameters['environment'], '$', '$' + '$')}}"
+          - "--drills={{=replace(inputs.parameters['drills'], '$', '$' + '$')}}"
+          - "--backups={{=replace(inputs.parameters['backups'], '$', '$' + '$')}}"
+          - "--binlogs={{=replace(inputs.parameters['binlogs'], '$', '$' + '$')}}"
+          - "--timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}"
+          - "--join-guard={{=replace(inputs.parameters['join-guard'], '$', '$' + '$')}}"
+          - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
+          - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
+          - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
+          - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -187,6 +187,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -308,15 +320,15 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: '{{=replace(inputs.parameters[''can-ask''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -463,7 +475,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--approve={{inputs.parameters.approve}}"
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
         command:
           - step
           - drill-approval
@@ -478,8 +490,20 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: deploy-cluster
         image: ghcr.io/tiphys/step:0.8.0
@@ -930,6 +954,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -982,25 +1018,25 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - deploy-cluster
-          - cluster={{inputs.parameters.cluster}}
-          - servers={{inputs.parameters.servers}}
-          - routers={{inputs.parameters.routers}}
-          - version={{inputs.parameters.version}}
-          - mycnf={{inputs.parameters.mycnf}}
-          - storage={{inputs.parameters.storage}}
-          - environment={{inputs.parameters.environment}}
-          - drills={{inputs.parameters.drills}}
-          - backups={{inputs.parameters.backups}}
-          - binlogs={{inputs.parameters.binlogs}}
-          - timeout-seconds={{inputs.parameters.timeout-seconds}}
-          - join-guard={{inputs.parameters.join-guard}}
-          - cpu={{inputs.parameters.cpu}}
-          - memory={{inputs.parameters.memory}}
-          - storage-class={{inputs.parameters.storage-class}}
-          - profile={{inputs.parameters.profile}}
-          - dry-run={{inputs.parameters.dry-run}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}
+          - routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}
+          - version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}
+          - mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}
+          - storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}
+          - environment={{=replace(inputs.parameters['environment'], '$', '$' + '$')}}
+          - drills={{=replace(inputs.parameters['drills'], '$', '$' + '$')}}
+          - backups={{=replace(inputs.parameters['backups'], '$', '$' + '$')}}
+          - binlogs={{=replace(inputs.parameters['binlogs'], '$', '$' + '$')}}
+          - timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}
+          - join-guard={{=replace(inputs.parameters['join-guard'], '$', '$' + '$')}}
+          - cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}
+          - memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}
+          - storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}
+          - profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -1015,6 +1051,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:

@@ -60,11 +60,11 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--pod={{inputs.parameters.pod}}"
-          - "--change={{inputs.parameters.change}}"
-          - "--at={{inputs.parameters.at}}"
-          - "--grace-seconds={{inputs.parameters.grace-seconds}}"
-          - "--ready-since={{inputs.parameters.ready-since}}"
+          - "--pod={{=replace(inputs.parameters['pod'], '$', '$' + '$')}}"
+          - "--change={{=replace(inputs.parameters['change'], '$', '$' + '$')}}"
+          - "--at={{=replace(inputs.parameters['at'], '$', '$' + '$')}}"
+          - "--grace-seconds={{=replace(inputs.parameters['grace-seconds'], '$', '$' + '$')}}"
+          - "--ready-since={{=replace(inputs.parameters['ready-since'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -80,6 +80,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_RUNBOOK
             value: dispatch-failure
         image: ghcr.io/tiphys/step:0.8.0
@@ -177,6 +189,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK

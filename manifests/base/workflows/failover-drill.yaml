@@ -234,17 +234,17 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
-          - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
-          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
-          - "--accept={{inputs.parameters.accept}}"
-          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
-          - "--fault={{inputs.parameters.fault}}"
-          - "--survivor={{inputs.parameters.survivor}}"
-          - "--allow-outage={{inputs.parameters.allow-outage}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}"
+          - "--app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}"
+          - "--max-app-downtime-seconds={{=replace(inputs.parameters['max-app-downtime-seconds'], '$', '$' + '$')}}"
+          - "--transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
+          - "--max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}"
+          - "--fault={{=replace(inputs.parameters['fault'], '$', '$' + '$')}}"
+          - "--survivor={{=replace(inputs.parameters['survivor'], '$', '$' + '$')}}"
+          - "--allow-outage={{=replace(inputs.parameters['allow-outage'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -261,6 +261,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -458,28 +470,28 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
-          - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
-          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
-          - "--accept={{inputs.parameters.accept}}"
-          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
-          - "--fault={{inputs.parameters.fault}}"
-          - "--survivor={{inputs.parameters.survivor}}"
-          - "--allow-outage={{inputs.parameters.allow-outage}}"
-          - "--max-write-downtime-seconds={{inputs.parameters.max-write-downtime-seconds}}"
-          - "--max-lost-writes={{inputs.parameters.max-lost-writes}}"
-          - "--steady-seconds={{inputs.parameters.steady-seconds}}"
-          - "--settle-seconds={{inputs.parameters.settle-seconds}}"
-          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
-          - "--write-interval-ms={{inputs.parameters.write-interval-ms}}"
-          - "--writers={{inputs.parameters.writers}}"
-          - "--readers={{inputs.parameters.readers}}"
-          - "--abort-no-quorum-seconds={{inputs.parameters.abort-no-quorum-seconds}}"
-          - "--abort-no-primary-seconds={{inputs.parameters.abort-no-primary-seconds}}"
-          - "--abort-write-downtime-seconds={{inputs.parameters.abort-write-downtime-seconds}}"
-          - "--hold-seconds={{inputs.parameters.hold-seconds}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}"
+          - "--app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}"
+          - "--max-app-downtime-seconds={{=replace(inputs.parameters['max-app-downtime-seconds'], '$', '$' + '$')}}"
+          - "--transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
+          - "--max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}"
+          - "--fault={{=replace(inputs.parameters['fault'], '$', '$' + '$')}}"
+          - "--survivor={{=replace(inputs.parameters['survivor'], '$', '$' + '$')}}"
+          - "--allow-outage={{=replace(inputs.parameters['allow-outage'], '$', '$' + '$')}}"
+          - "--max-write-downtime-seconds={{=replace(inputs.parameters['max-write-downtime-seconds'], '$', '$' + '$')}}"
+          - "--max-lost-writes={{=replace(inputs.parameters['max-lost-writes'], '$', '$' + '$')}}"
+          - "--steady-seconds={{=replace(inputs.parameters['steady-seconds'], '$', '$' + '$')}}"
+          - "--settle-seconds={{=replace(inputs.parameters['settle-seconds'], '$', '$' + '$')}}"
+          - "--timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}"
+          - "--write-interval-ms={{=replace(inputs.parameters['write-interval-ms'], '$', '$' + '$')}}"
+          - "--writers={{=replace(inputs.parameters['writers'], '$', '$' + '$')}}"
+          - "--readers={{=replace(inputs.parameters['readers'], '$', '$' + '$')}}"
+          - "--abort-no-quorum-seconds={{=replace(inputs.parameters['abort-no-quorum-seconds'], '$', '$' + '$')}}"
+          - "--abort-no-primary-seconds={{=replace(inputs.parameters['abort-no-primary-seconds'], '$', '$' + '$')}}"
+          - "--abort-write-downtime-seconds={{=replace(inputs.parameters['abort-write-downtime-seconds'], '$', '$' + '$')}}"
+          - "--hold-seconds={{=replace(inputs.parameters['hold-seconds'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -496,6 +508,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -599,17 +623,17 @@ spec:
                 key: installation-id
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -715,7 +739,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}"
         command:
           - step
           - drill-report
@@ -730,6 +754,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_ARGO_UI_URL
             valueFrom:
               configMapKeyRef:
@@ -737,7 +773,7 @@ spec:
                 key: argo-ui-url
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_RUNBOOK
             value: failover-drill
         image: ghcr.io/tiphys/step:0.8.0
@@ -908,6 +944,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -1016,7 +1064,7 @@ spec:
                 key: argo-ui-url
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
@@ -1099,8 +1147,8 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -1117,6 +1165,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
@@ -1160,7 +1220,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--approve={{inputs.parameters.approve}}"
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
         command:
           - step
           - drill-approval
@@ -1175,8 +1235,20 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: failover-drill
         image: ghcr.io/tiphys/step:0.8.0
@@ -1586,6 +1658,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -1638,32 +1722,32 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - failover-drill
-          - cluster={{inputs.parameters.cluster}}
-          - fault={{inputs.parameters.fault}}
-          - survivor={{inputs.parameters.survivor}}
-          - allow-outage={{inputs.parameters.allow-outage}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - hold-seconds={{inputs.parameters.hold-seconds}}
-          - app-url={{inputs.parameters.app-url}}
-          - app-verify-tls={{inputs.parameters.app-verify-tls}}
-          - max-write-downtime-seconds={{inputs.parameters.max-write-downtime-seconds}}
-          - max-lost-writes={{inputs.parameters.max-lost-writes}}
-          - steady-seconds={{inputs.parameters.steady-seconds}}
-          - settle-seconds={{inputs.parameters.settle-seconds}}
-          - timeout-seconds={{inputs.parameters.timeout-seconds}}
-          - write-interval-ms={{inputs.parameters.write-interval-ms}}
-          - writers={{inputs.parameters.writers}}
-          - readers={{inputs.parameters.readers}}
-          - keep-ledger={{inputs.parameters.keep-ledger}}
-          - abort-no-quorum-seconds={{inputs.parameters.abort-no-quorum-seconds}}
-          - abort-no-primary-seconds={{inputs.parameters.abort-no-primary-seconds}}
-          - abort-write-downtime-seconds={{inputs.parameters.abort-write-downtime-seconds}}
-          - transaction-seconds={{inputs.parameters.transaction-seconds}}
-          - accept={{inputs.parameters.accept}}
-          - max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}
-          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - fault={{=replace(inputs.parameters['fault'], '$', '$' + '$')}}
+          - survivor={{=replace(inputs.parameters['survivor'], '$', '$' + '$')}}
+          - allow-outage={{=replace(inputs.parameters['allow-outage'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - hold-seconds={{=replace(inputs.parameters['hold-seconds'], '$', '$' + '$')}}
+          - app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}
+          - app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}
+          - max-write-downtime-seconds={{=replace(inputs.parameters['max-write-downtime-seconds'], '$', '$' + '$')}}
+          - max-lost-writes={{=replace(inputs.parameters['max-lost-writes'], '$', '$' + '$')}}
+          - steady-seconds={{=replace(inputs.parameters['steady-seconds'], '$', '$' + '$')}}
+          - settle-seconds={{=replace(inputs.parameters['settle-seconds'], '$', '$' + '$')}}
+          - timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}
+          - write-interval-ms={{=replace(inputs.parameters['write-interval-ms'], '$', '$' + '$')}}
+          - writers={{=replace(inputs.parameters['writers'], '$', '$' + '$')}}
+          - readers={{=replace(inputs.parameters['readers'], '$', '$' + '$')}}
+          - keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}
+          - abort-no-quorum-seconds={{=replace(inputs.parameters['abort-no-quorum-seconds'], '$', '$' + '$')}}
+          - abort-no-primary-seconds={{=replace(inputs.parameters['abort-no-primary-seconds'], '$', '$' + '$')}}
+          - abort-write-downtime-seconds={{=replace(inputs.parameters['abort-write-downtime-seconds'], '$', '$' + '$')}}
+          - transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
+          - max-app-downtime-seconds={{=replace(inputs.parameters['max-app-downtime-seconds'], '$', '$' + '$')}}
+          - max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -1678,6 +1762,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:

@@ -131,19 +131,19 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--source={{inputs.parameters.source}}"
-          - "--include={{inputs.parameters.include}}"
-          - "--exclude={{inputs.parameters.exclude}}"
-          - "--follow={{inputs.parameters.follow}}"
-          - "--parallel={{inputs.parameters.parallel}}"
-          - "--pause={{inputs.parameters.pause}}"
-          - "--start-over={{inputs.parameters.start-over}}"
-          - "--abandon={{inputs.parameters.abandon}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
-          - "--rehearse={{inputs.parameters.rehearse}}"
-          - "--map-hosts={{inputs.parameters.map-hosts}}"
-          - "--accept={{inputs.parameters.accept}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--source={{=replace(inputs.parameters['source'], '$', '$' + '$')}}"
+          - "--include={{=replace(inputs.parameters['include'], '$', '$' + '$')}}"
+          - "--exclude={{=replace(inputs.parameters['exclude'], '$', '$' + '$')}}"
+          - "--follow={{=replace(inputs.parameters['follow'], '$', '$' + '$')}}"
+          - "--parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}"
+          - "--pause={{=replace(inputs.parameters['pause'], '$', '$' + '$')}}"
+          - "--start-over={{=replace(inputs.parameters['start-over'], '$', '$' + '$')}}"
+          - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--rehearse={{=replace(inputs.parameters['rehearse'], '$', '$' + '$')}}"
+          - "--map-hosts={{=replace(inputs.parameters['map-hosts'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -160,6 +160,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -280,15 +292,15 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: '{{=replace(inputs.parameters[''can-ask''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -383,7 +395,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--approve={{inputs.parameters.approve}}"
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
         command:
           - step
           - drill-approval
@@ -398,8 +410,20 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: migrate-in
         image: ghcr.io/tiphys/step:0.8.0
@@ -724,6 +748,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -776,21 +812,21 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - migrate-in
-          - cluster={{inputs.parameters.cluster}}
-          - source={{inputs.parameters.source}}
-          - include={{inputs.parameters.include}}
-          - exclude={{inputs.parameters.exclude}}
-          - follow={{inputs.parameters.follow}}
-          - parallel={{inputs.parameters.parallel}}
-          - pause={{inputs.parameters.pause}}
-          - start-over={{inputs.parameters.start-over}}
-          - abandon={{inputs.parameters.abandon}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - rehearse={{inputs.parameters.rehearse}}
-          - map-hosts={{inputs.parameters.map-hosts}}
-          - accept={{inputs.parameters.accept}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - source={{=replace(inputs.parameters['source'], '$', '$' + '$')}}
+          - include={{=replace(inputs.parameters['include'], '$', '$' + '$')}}
+          - exclude={{=replace(inputs.parameters['exclude'], '$', '$' + '$')}}
+          - follow={{=replace(inputs.parameters['follow'], '$', '$' + '$')}}
+          - parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}
+          - pause={{=replace(inputs.parameters['pause'], '$', '$' + '$')}}
+          - start-over={{=replace(inputs.parameters['start-over'], '$', '$' + '$')}}
+          - abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - rehearse={{=replace(inputs.parameters['rehearse'], '$', '$' + '$')}}
+          - map-hosts={{=replace(inputs.parameters['map-hosts'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -805,6 +841,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:

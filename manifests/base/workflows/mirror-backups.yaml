@@ -132,21 +132,21 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--to-bucket={{inputs.parameters.to-bucket}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--min-age-days={{inputs.parameters.min-age-days}}"
-          - "--keep-last={{inputs.parameters.keep-last}}"
-          - "--keep-daily={{inputs.parameters.keep-daily}}"
-          - "--keep-weekly={{inputs.parameters.keep-weekly}}"
-          - "--keep-monthly={{inputs.parameters.keep-monthly}}"
-          - "--adopt={{inputs.parameters.adopt}}"
-          - "--max-age-hours={{inputs.parameters.max-age-hours}}"
-          - "--verify-weekly={{inputs.parameters.verify-weekly}}"
-          - "--follow={{inputs.parameters.follow}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
-          - "--forget={{inputs.parameters.forget}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--to-bucket={{=replace(inputs.parameters['to-bucket'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--min-age-days={{=replace(inputs.parameters['min-age-days'], '$', '$' + '$')}}"
+          - "--keep-last={{=replace(inputs.parameters['keep-last'], '$', '$' + '$')}}"
+          - "--keep-daily={{=replace(inputs.parameters['keep-daily'], '$', '$' + '$')}}"
+          - "--keep-weekly={{=replace(inputs.parameters['keep-weekly'], '$', '$' + '$')}}"
+          - "--keep-monthly={{=replace(inputs.parameters['keep-monthly'], '$', '$' + '$')}}"
+          - "--adopt={{=replace(inputs.parameters['adopt'], '$', '$' + '$')}}"
+          - "--max-age-hours={{=replace(inputs.parameters['max-age-hours'], '$', '$' + '$')}}"
+          - "--verify-weekly={{=replace(inputs.parameters['verify-weekly'], '$', '$' + '$')}}"
+          - "--follow={{=replace(inputs.parameters['follow'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--forget={{=replace(inputs.parameters['forget'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -162,6 +162,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -388,6 +400,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -440,23 +464,23 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - mirror-backups
-          - cluster={{inputs.parameters.cluster}}
-          - to-bucket={{inputs.parameters.to-bucket}}
-          - from-bucket={{inputs.parameters.from-bucket}}
-          - from-namespace={{inputs.parameters.from-namespace}}
-          - min-age-days={{inputs.parameters.min-age-days}}
-          - keep-last={{inputs.parameters.keep-last}}
-          - keep-daily={{inputs.parameters.keep-daily}}
-          - keep-weekly={{inputs.parameters.keep-weekly}}
-          - keep-monthly={{inputs.parameters.keep-monthly}}
-          - adopt={{inputs.parameters.adopt}}
-          - max-age-hours={{inputs.parameters.max-age-hours}}
-          - verify-weekly={{inputs.parameters.verify-weekly}}
-          - follow={{inputs.parameters.follow}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - forget={{inputs.parameters.forget}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - to-bucket={{=replace(inputs.parameters['to-bucket'], '$', '$' + '$')}}
+          - from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}
+          - from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}
+          - min-age-days={{=replace(inputs.parameters['min-age-days'], '$', '$' + '$')}}
+          - keep-last={{=replace(inputs.parameters['keep-last'], '$', '$' + '$')}}
+          - keep-daily={{=replace(inputs.parameters['keep-daily'], '$', '$' + '$')}}
+          - keep-weekly={{=replace(inputs.parameters['keep-weekly'], '$', '$' + '$')}}
+          - keep-monthly={{=replace(inputs.parameters['keep-monthly'], '$', '$' + '$')}}
+          - adopt={{=replace(inputs.parameters['adopt'], '$', '$' + '$')}}
+          - max-age-hours={{=replace(inputs.parameters['max-age-hours'], '$', '$' + '$')}}
+          - verify-weekly={{=replace(inputs.parameters['verify-weekly'], '$', '$' + '$')}}
+          - follow={{=replace(inputs.parameters['follow'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - forget={{=replace(inputs.parameters['forget'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -471,6 +495,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:

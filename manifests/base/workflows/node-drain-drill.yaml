@@ -265,22 +265,22 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
-          - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
-          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
-          - "--accept={{inputs.parameters.accept}}"
-          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
-          - "--target={{inputs.parameters.target}}"
-          - "--node={{inputs.parameters.node}}"
-          - "--switchover-first={{inputs.parameters.switchover-first}}"
-          - "--eviction-seconds={{inputs.parameters.eviction-seconds}}"
-          - "--delete-emptydir-data={{inputs.parameters.delete-emptydir-data}}"
-          - "--force={{inputs.parameters.force}}"
-          - "--empty-dir={{inputs.parameters.empty-dir}}"
-          - "--unmanaged={{inputs.parameters.unmanaged}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}"
+          - "--app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}"
+          - "--max-app-downtime-seconds={{=replace(inputs.parameters['max-app-downtime-seconds'], '$', '$' + '$')}}"
+          - "--transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
+          - "--max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}"
+          - "--target={{=replace(inputs.parameters['target'], '$', '$' + '$')}}"
+          - "--node={{=replace(inputs.parameters['node'], '$', '$' + '$')}}"
+          - "--switchover-first={{=replace(inputs.parameters['switchover-first'], '$', '$' + '$')}}"
+          - "--eviction-seconds={{=replace(inputs.parameters['eviction-seconds'], '$', '$' + '$')}}"
+          - "--delete-emptydir-data={{=replace(inputs.parameters['delete-emptydir-data'], '$', '$' + '$')}}"
+          - "--force={{=replace(inputs.parameters['force'], '$', '$' + '$')}}"
+          - "--empty-dir={{=replace(inputs.parameters['empty-dir'], '$', '$' + '$')}}"
+          - "--unmanaged={{=replace(inputs.parameters['unmanaged'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -297,6 +297,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -509,34 +521,34 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
-          - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
-          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
-          - "--accept={{inputs.parameters.accept}}"
-          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
-          - "--target={{inputs.parameters.target}}"
-          - "--node={{inputs.parameters.node}}"
-          - "--switchover-first={{inputs.parameters.switchover-first}}"
-          - "--eviction-seconds={{inputs.parameters.eviction-seconds}}"
-          - "--delete-emptydir-data={{inputs.parameters.delete-emptydir-data}}"
-          - "--force={{inputs.parameters.force}}"
-          - "--empty-dir={{inputs.parameters.empty-dir}}"
-          - "--unmanaged={{inputs.parameters.unmanaged}}"
-          - "--max-write-downtime-seconds={{inputs.parameters.max-write-downtime-seconds}}"
-          - "--max-lost-writes={{inputs.parameters.max-lost-writes}}"
-          - "--steady-seconds={{inputs.parameters.steady-seconds}}"
-          - "--settle-seconds={{inputs.parameters.settle-seconds}}"
-          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
-          - "--write-interval-ms={{inputs.parameters.write-interval-ms}}"
-          - "--writers={{inputs.parameters.writers}}"
-          - "--readers={{inputs.parameters.readers}}"
-          - "--abort-no-quorum-seconds={{inputs.parameters.abort-no-quorum-seconds}}"
-          - "--abort-no-primary-seconds={{inputs.parameters.abort-no-primary-seconds}}"
-          - "--abort-write-downtime-seconds={{inputs.parameters.abort-write-downtime-seconds}}"
-          - "--hold-seconds={{inputs.parameters.hold-seconds}}"
-          - "--spread-members={{inputs.parameters.spread-members}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}"
+          - "--app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}"
+          - "--max-app-downtime-seconds={{=replace(inputs.parameters['max-app-downtime-seconds'], '$', '$' + '$')}}"
+          - "--transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
+          - "--max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}"
+          - "--target={{=replace(inputs.parameters['target'], '$', '$' + '$')}}"
+          - "--node={{=replace(inputs.parameters['node'], '$', '$' + '$')}}"
+          - "--switchover-first={{=replace(inputs.parameters['switchover-first'], '$', '$' + '$')}}"
+          - "--eviction-seconds={{=replace(inputs.parameters['eviction-seconds'], '$', '$' + '$')}}"
+          - "--delete-emptydir-data={{=replace(inputs.parameters['delete-emptydir-data'], '$', '$' + '$')}}"
+          - "--force={{=replace(inputs.parameters['force'], '$', '$' + '$')}}"
+          - "--empty-dir={{=replace(inputs.parameters['empty-dir'], '$', '$' + '$')}}"
+          - "--unmanaged={{=replace(inputs.parameters['unmanaged'], '$', '$' + '$')}}"
+          - "--max-write-downtime-seconds={{=replace(inputs.parameters['max-write-downtime-seconds'], '$', '$' + '$')}}"
+          - "--max-lost-writes={{=replace(inputs.parameters['max-lost-writes'], '$', '$' + '$')}}"
+          - "--steady-seconds={{=replace(inputs.parameters['steady-seconds'], '$', '$' + '$')}}"
+          - "--settle-seconds={{=replace(inputs.parameters['settle-seconds'], '$', '$' + '$')}}"
+          - "--timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}"
+          - "--write-interval-ms={{=replace(inputs.parameters['write-interval-ms'], '$', '$' + '$')}}"
+          - "--writers={{=replace(inputs.parameters['writers'], '$', '$' + '$')}}"
+          - "--readers={{=replace(inputs.parameters['readers'], '$', '$' + '$')}}"
+          - "--abort-no-quorum-seconds={{=replace(inputs.parameters['abort-no-quorum-seconds'], '$', '$' + '$')}}"
+          - "--abort-no-primary-seconds={{=replace(inputs.parameters['abort-no-primary-seconds'], '$', '$' + '$')}}"
+          - "--abort-write-downtime-seconds={{=replace(inputs.parameters['abort-write-downtime-seconds'], '$', '$' + '$')}}"
+          - "--hold-seconds={{=replace(inputs.parameters['hold-seconds'], '$', '$' + '$')}}"
+          - "--spread-members={{=replace(inputs.parameters['spread-members'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -553,6 +565,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -656,17 +680,17 @@ spec:
                 key: installation-id
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -778,7 +802,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}"
         command:
           - step
           - drill-report
@@ -793,6 +817,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_ARGO_UI_URL
             valueFrom:
               configMapKeyRef:
@@ -800,7 +836,7 @@ spec:
                 key: argo-ui-url
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_RUNBOOK
             value: node-drain-drill
         image: ghcr.io/tiphys/step:0.8.0
@@ -971,6 +1007,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -1079,7 +1127,7 @@ spec:
                 key: argo-ui-url
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
@@ -1162,8 +1210,8 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -1180,6 +1228,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
@@ -1223,7 +1283,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--approve={{inputs.parameters.approve}}"
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
         command:
           - step
           - drill-approval
@@ -1238,8 +1298,20 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: node-drain-drill
         image: ghcr.io/tiphys/step:0.8.0
@@ -1717,6 +1789,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -1769,38 +1853,38 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - node-drain-drill
-          - cluster={{inputs.parameters.cluster}}
-          - target={{inputs.parameters.target}}
-          - node={{inputs.parameters.node}}
-          - switchover-first={{inputs.parameters.switchover-first}}
-          - eviction-seconds={{inputs.parameters.eviction-seconds}}
-          - delete-emptydir-data={{inputs.parameters.delete-emptydir-data}}
-          - force={{inputs.parameters.force}}
-          - empty-dir={{inputs.parameters.empty-dir}}
-          - unmanaged={{inputs.parameters.unmanaged}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - hold-seconds={{inputs.parameters.hold-seconds}}
-          - spread-members={{inputs.parameters.spread-members}}
-          - app-url={{inputs.parameters.app-url}}
-          - app-verify-tls={{inputs.parameters.app-verify-tls}}
-          - max-write-downtime-seconds={{inputs.parameters.max-write-downtime-seconds}}
-          - max-lost-writes={{inputs.parameters.max-lost-writes}}
-          - steady-seconds={{inputs.parameters.steady-seconds}}
-          - settle-seconds={{inputs.parameters.settle-seconds}}
-          - timeout-seconds={{inputs.parameters.timeout-seconds}}
-          - write-interval-ms={{inputs.parameters.write-interval-ms}}
-          - writers={{inputs.parameters.writers}}
-          - readers={{inputs.parameters.readers}}
-          - keep-ledger={{inputs.parameters.keep-ledger}}
-          - abort-no-quorum-seconds={{inputs.parameters.abort-no-quorum-seconds}}
-          - abort-no-primary-seconds={{inputs.parameters.abort-no-primary-seconds}}
-          - abort-write-downtime-seconds={{inputs.parameters.abort-write-downtime-seconds}}
-          - transaction-seconds={{inputs.parameters.transaction-seconds}}
-          - accept={{inputs.parameters.accept}}
-          - max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}
-          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - target={{=replace(inputs.parameters['target'], '$', '$' + '$')}}
+          - node={{=replace(inputs.parameters['node'], '$', '$' + '$')}}
+          - switchover-first={{=replace(inputs.parameters['switchover-first'], '$', '$' + '$')}}
+          - eviction-seconds={{=replace(inputs.parameters['eviction-seconds'], '$', '$' + '$')}}
+          - delete-emptydir-data={{=replace(inputs.parameters['delete-emptydir-data'], '$', '$' + '$')}}
+          - force={{=replace(inputs.parameters['force'], '$', '$' + '$')}}
+          - empty-dir={{=replace(inputs.parameters['empty-dir'], '$', '$' + '$')}}
+          - unmanaged={{=replace(inputs.parameters['unmanaged'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - hold-seconds={{=replace(inputs.parameters['hold-seconds'], '$', '$' + '$')}}
+          - spread-members={{=replace(inputs.parameters['spread-members'], '$', '$' + '$')}}
+          - app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}
+          - app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}
+          - max-write-downtime-seconds={{=replace(inputs.parameters['max-write-downtime-seconds'], '$', '$' + '$')}}
+          - max-lost-writes={{=replace(inputs.parameters['max-lost-writes'], '$', '$' + '$')}}
+          - steady-seconds={{=replace(inputs.parameters['steady-seconds'], '$', '$' + '$')}}
+          - settle-seconds={{=replace(inputs.parameters['settle-seconds'], '$', '$' + '$')}}
+          - timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}
+          - write-interval-ms={{=replace(inputs.parameters['write-interval-ms'], '$', '$' + '$')}}
+          - writers={{=replace(inputs.parameters['writers'], '$', '$' + '$')}}
+          - readers={{=replace(inputs.parameters['readers'], '$', '$' + '$')}}
+          - keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}
+          - abort-no-quorum-seconds={{=replace(inputs.parameters['abort-no-quorum-seconds'], '$', '$' + '$')}}
+          - abort-no-primary-seconds={{=replace(inputs.parameters['abort-no-primary-seconds'], '$', '$' + '$')}}
+          - abort-write-downtime-seconds={{=replace(inputs.parameters['abort-write-downtime-seconds'], '$', '$' + '$')}}
+          - transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
+          - max-app-downtime-seconds={{=replace(inputs.parameters['max-app-downtime-seconds'], '$', '$' + '$')}}
+          - max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -1815,6 +1899,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:

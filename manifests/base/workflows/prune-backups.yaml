@@ -117,16 +117,16 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--keep-last={{inputs.parameters.keep-last}}"
-          - "--keep-daily={{inputs.parameters.keep-daily}}"
-          - "--keep-weekly={{inputs.parameters.keep-weekly}}"
-          - "--keep-monthly={{inputs.parameters.keep-monthly}}"
-          - "--max-age-days={{inputs.parameters.max-age-days}}"
-          - "--max-count={{inputs.parameters.max-count}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
-          - "--adopt={{inputs.parameters.adopt}}"
-          - "--keep-hourly={{inputs.parameters.keep-hourly}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--keep-last={{=replace(inputs.parameters['keep-last'], '$', '$' + '$')}}"
+          - "--keep-daily={{=replace(inputs.parameters['keep-daily'], '$', '$' + '$')}}"
+          - "--keep-weekly={{=replace(inputs.parameters['keep-weekly'], '$', '$' + '$')}}"
+          - "--keep-monthly={{=replace(inputs.parameters['keep-monthly'], '$', '$' + '$')}}"
+          - "--max-age-days={{=replace(inputs.parameters['max-age-days'], '$', '$' + '$')}}"
+          - "--max-count={{=replace(inputs.parameters['max-count'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--adopt={{=replace(inputs.parameters['adopt'], '$', '$' + '$')}}"
+          - "--keep-hourly={{=replace(inputs.parameters['keep-hourly'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -142,6 +142,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -384,6 +396,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -436,18 +460,18 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - prune-backups
-          - cluster={{inputs.parameters.cluster}}
-          - keep-last={{inputs.parameters.keep-last}}
-          - keep-daily={{inputs.parameters.keep-daily}}
-          - keep-weekly={{inputs.parameters.keep-weekly}}
-          - keep-monthly={{inputs.parameters.keep-monthly}}
-          - max-age-days={{inputs.parameters.max-age-days}}
-          - max-count={{inputs.parameters.max-count}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - adopt={{inputs.parameters.adopt}}
-          - keep-hourly={{inputs.parameters.keep-hourly}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - keep-last={{=replace(inputs.parameters['keep-last'], '$', '$' + '$')}}
+          - keep-daily={{=replace(inputs.parameters['keep-daily'], '$', '$' + '$')}}
+          - keep-weekly={{=replace(inputs.parameters['keep-weekly'], '$', '$' + '$')}}
+          - keep-monthly={{=replace(inputs.parameters['keep-monthly'], '$', '$' + '$')}}
+          - max-age-days={{=replace(inputs.parameters['max-age-days'], '$', '$' + '$')}}
+          - max-count={{=replace(inputs.parameters['max-count'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - adopt={{=replace(inputs.parameters['adopt'], '$', '$' + '$')}}
+          - keep-hourly={{=replace(inputs.parameters['keep-hourly'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -462,6 +486,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:

@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
-  concurrencyPolicy: Forbid
+  concurrencyPolicy: Allow
   failedJobsHistoryLimit: 3
   schedules:
     - '*/5 * * * *'
@@ -17,5 +17,6 @@ spec:
   successfulJobsHistoryLimit: 1
   timezone: UTC
   workflowSpec:
+    activeDeadlineSeconds: 3900
     workflowTemplateRef:
       name: reap-once

@@ -238,33 +238,33 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--until={{inputs.parameters.until}}"
-          - "--until-gtid={{inputs.parameters.until-gtid}}"
-          - "--before-gtid={{inputs.parameters.before-gtid}}"
-          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--backup={{inputs.parameters.backup}}"
-          - "--from-cluster={{inputs.parameters.from-cluster}}"
-          - "--schemas={{inputs.parameters.schemas}}"
-          - "--tables={{inputs.parameters.tables}}"
-          - "--invisible-key={{inputs.parameters.invisible-key}}"
-          - "--accept-missing={{inputs.parameters.accept-missing}}"
-          - "--keep-events-disabled={{inputs.parameters.keep-events-disabled}}"
-          - "--like={{inputs.parameters.like}}"
-          - "--abandon={{inputs.parameters.abandon}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
-          - "--version={{inputs.parameters.version}}"
-          - "--servers={{inputs.parameters.servers}}"
-          - "--clone={{inputs.parameters.clone}}"
-          - "--mycnf={{inputs.parameters.mycnf}}"
-          - "--routers={{inputs.parameters.routers}}"
-          - "--storage={{inputs.parameters.storage}}"
-          - "--cpu={{inputs.parameters.cpu}}"
-          - "--memory={{inputs.parameters.memory}}"
-          - "--storage-class={{inputs.parameters.storage-class}}"
-          - "--profile={{inputs.parameters.profile}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--until={{=replace(inputs.parameters['until'], '$', '$' + '$')}}"
+          - "--until-gtid={{=replace(inputs.parameters['until-gtid'], '$', '$' + '$')}}"
+          - "--before-gtid={{=replace(inputs.parameters['before-gtid'], '$', '$' + '$')}}"
+          - "--skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--from-cluster={{=replace(inputs.parameters['from-cluster'], '$', '$' + '$')}}"
+          - "--schemas={{=replace(inputs.parameters['schemas'], '$', '$' + '$')}}"
+          - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
+          - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
+          - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
+          - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
+          - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
+          - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
+          - "--clone={{=replace(inputs.parameters['clone'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
+          - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
+          - "--storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}"
+          - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
+          - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
+          - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
+          - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -280,6 +280,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -400,15 +412,15 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: '{{=replace(inputs.parameters[''can-ask''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -573,23 +585,23 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--backup={{inputs.parameters.backup}}"
-          - "--like={{inputs.parameters.like}}"
-          - "--servers={{inputs.parameters.servers}}"
-          - "--start-with={{inputs.parameters.start-with}}"
-          - "--routers={{inputs.parameters.routers}}"
-          - "--storage={{inputs.parameters.storage}}"
-          - "--version={{inputs.parameters.version}}"
-          - "--mycnf={{inputs.parameters.mycnf}}"
-          - "--environment={{inputs.parameters.environment}}"
-          - "--drills={{inputs.parameters.drills}}"
-          - "--cpu={{inputs.parameters.cpu}}"
-          - "--memory={{inputs.parameters.memory}}"
-          - "--storage-class={{inputs.parameters.storage-class}}"
-          - "--profile={{inputs.parameters.profile}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
+          - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
+          - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
+          - "--storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}"
+          - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
+          - "--environment={{=replace(inputs.parameters['environment'], '$', '$' + '$')}}"
+          - "--drills={{=replace(inputs.parameters['drills'], '$', '$' + '$')}}"
+          - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
+          - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
+          - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
+          - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -605,6 +617,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -725,17 +749,17 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_RESTORE
-            value: '{{inputs.parameters.request}}'
+            value: '{{=replace(inputs.parameters[''request''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -820,23 +844,23 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--backup={{inputs.parameters.backup}}"
-          - "--like={{inputs.parameters.like}}"
-          - "--servers={{inputs.parameters.servers}}"
-          - "--start-with={{inputs.parameters.start-with}}"
-          - "--routers={{inputs.parameters.routers}}"
-          - "--storage={{inputs.parameters.storage}}"
-          - "--version={{inputs.parameters.version}}"
-          - "--mycnf={{inputs.parameters.mycnf}}"
-          - "--environment={{inputs.parameters.environment}}"
-          - "--drills={{inputs.parameters.drills}}"
-          - "--cpu={{inputs.parameters.cpu}}"
-          - "--memory={{inputs.parameters.memory}}"
-          - "--storage-class={{inputs.parameters.storage-class}}"
-          - "--profile={{inputs.parameters.profile}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
+          - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
+          - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
+          - "--storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}"
+          - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
+          - "--environment={{=replace(inputs.parameters['environment'], '$', '$' + '$')}}"
+          - "--drills={{=replace(inputs.parameters['drills'], '$', '$' + '$')}}"
+          - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
+          - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
+          - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
+          - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -852,6 +876,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -972,17 +1008,17 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_RESTORE
-            value: '{{inputs.parameters.request}}'
+            value: '{{=replace(inputs.parameters[''request''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -1066,23 +1102,23 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--servers={{inputs.parameters.servers}}"
-          - "--routers={{inputs.parameters.routers}}"
-          - "--version={{inputs.parameters.version}}"
-          - "--mycnf={{inputs.parameters.mycnf}}"
-          - "--storage={{inputs.parameters.storage}}"
-          - "--environment={{inputs.parameters.environment}}"
-          - "--drills={{inputs.parameters.drills}}"
-          - "--backups={{inputs.parameters.backups}}"
-          - "--binlogs={{inputs.parameters.binlogs}}"
-          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
-          - "--join-guard={{inputs.parameters.join-guard}}"
-          - "--cpu={{inputs.parameters.cpu}}"
-          - "--memory={{inputs.parameters.memory}}"
-          - "--storage-class={{inputs.parameters.storage-class}}"
-          - "--profile={{inputs.parameters.profile}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
+          - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
+          - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
+          - "--storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}"
+          - "--environment={{=replace(inputs.parameters['environment'], '$', '$' + '$')}}"
+          - "--drills={{=replace(inputs.parameters['drills'], '$', '$' + '$')}}"
+          - "--backups={{=replace(inputs.parameters['backups'], '$', '$' + '$')}}"
+          - "--binlogs={{=replace(inputs.parameters['binlogs'], '$', '$' + '$')}}"
+          - "--timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}"
+          - "--join-guard={{=replace(inputs.parameters['join-guard'], '$', '$' + '$')}}"
+          - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
+          - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
+          - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
+          - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1098,18 +1134,30 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_RESTORE
-            value: '{{inputs.parameters.request}}'
+            value: '{{=replace(inputs.parameters[''request''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -1258,28 +1306,28 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--until={{inputs.parameters.until}}"
-          - "--until-gtid={{inputs.parameters.until-gtid}}"
-          - "--before-gtid={{inputs.parameters.before-gtid}}"
-          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--backup={{inputs.parameters.backup}}"
-          - "--from-cluster={{inputs.parameters.from-cluster}}"
-          - "--schemas={{inputs.parameters.schemas}}"
-          - "--tables={{inputs.parameters.tables}}"
-          - "--invisible-key={{inputs.parameters.invisible-key}}"
-          - "--accept-missing={{inputs.parameters.accept-missing}}"
-          - "--keep-events-disabled={{inputs.parameters.keep-events-disabled}}"
-          - "--like={{inputs.parameters.like}}"
-          - "--abandon={{inputs.parameters.abandon}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
-          - "--create={{inputs.parameters.create}}"
-          - "--replace={{inputs.parameters.replace}}"
-          - "--parallel={{inputs.parameters.parallel}}"
-          - "--grow-to={{inputs.parameters.grow-to}}"
-          - "--chosen={{inputs.parameters.chosen}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--until={{=replace(inputs.parameters['until'], '$', '$' + '$')}}"
+          - "--until-gtid={{=replace(inputs.parameters['until-gtid'], '$', '$' + '$')}}"
+          - "--before-gtid={{=replace(inputs.parameters['before-gtid'], '$', '$' + '$')}}"
+          - "--skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--from-cluster={{=replace(inputs.parameters['from-cluster'], '$', '$' + '$')}}"
+          - "--schemas={{=replace(inputs.parameters['schemas'], '$', '$' + '$')}}"
+          - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
+          - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
+          - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
+          - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
+          - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--create={{=replace(inputs.parameters['create'], '$', '$' + '$')}}"
+          - "--replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}"
+          - "--parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}"
+          - "--grow-to={{=replace(inputs.parameters['grow-to'], '$', '$' + '$')}}"
+          - "--chosen={{=replace(inputs.parameters['chosen'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1295,6 +1343,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -1415,15 +1475,15 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: '{{=replace(inputs.parameters[''can-ask''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -1732,7 +1792,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--approve={{inputs.parameters.approve}}"
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
         command:
           - step
           - drill-approval
@@ -1747,8 +1807,20 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: restore
         image: ghcr.io/tiphys/step:0.8.0
@@ -2722,6 +2794,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -2774,44 +2858,44 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - restore
-          - cluster={{inputs.parameters.cluster}}
-          - backup={{inputs.parameters.backup}}
-          - from-cluster={{inputs.parameters.from-cluster}}
-          - create={{inputs.parameters.create}}
-          - schemas={{inputs.parameters.schemas}}
-          - tables={{inputs.parameters.tables}}
-          - replace={{inputs.parameters.replace}}
-          - invisible-key={{inputs.parameters.invisible-key}}
-          - accept-missing={{inputs.parameters.accept-missing}}
-          - parallel={{inputs.parameters.parallel}}
-          - keep-events-disabled={{inputs.parameters.keep-events-disabled}}
-          - until={{inputs.parameters.until}}
-          - until-gtid={{inputs.parameters.until-gtid}}
-          - before-gtid={{inputs.parameters.before-gtid}}
-          - skip-gtid={{inputs.parameters.skip-gtid}}
-          - like={{inputs.parameters.like}}
-          - servers={{inputs.parameters.servers}}
-          - routers={{inputs.parameters.routers}}
-          - version={{inputs.parameters.version}}
-          - mycnf={{inputs.parameters.mycnf}}
-          - storage={{inputs.parameters.storage}}
-          - environment={{inputs.parameters.environment}}
-          - drills={{inputs.parameters.drills}}
-          - backups={{inputs.parameters.backups}}
-          - binlogs={{inputs.parameters.binlogs}}
-          - timeout-seconds={{inputs.parameters.timeout-seconds}}
-          - join-guard={{inputs.parameters.join-guard}}
-          - clone={{inputs.parameters.clone}}
-          - abandon={{inputs.parameters.abandon}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - from-bucket={{inputs.parameters.from-bucket}}
-          - from-namespace={{inputs.parameters.from-namespace}}
-          - cpu={{inputs.parameters.cpu}}
-          - memory={{inputs.parameters.memory}}
-          - storage-class={{inputs.parameters.storage-class}}
-          - profile={{inputs.parameters.profile}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}
+          - from-cluster={{=replace(inputs.parameters['from-cluster'], '$', '$' + '$')}}
+          - create={{=replace(inputs.parameters['create'], '$', '$' + '$')}}
+          - schemas={{=replace(inputs.parameters['schemas'], '$', '$' + '$')}}
+          - tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}
+          - replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}
+          - invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}
+          - accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}
+          - parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}
+          - keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}
+          - until={{=replace(inputs.parameters['until'], '$', '$' + '$')}}
+          - until-gtid={{=replace(inputs.parameters['until-gtid'], '$', '$' + '$')}}
+          - before-gtid={{=replace(inputs.parameters['before-gtid'], '$', '$' + '$')}}
+          - skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}
+          - like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}
+          - servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}
+          - routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}
+          - version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}
+          - mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}
+          - storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}
+          - environment={{=replace(inputs.parameters['environment'], '$', '$' + '$')}}
+          - drills={{=replace(inputs.parameters['drills'], '$', '$' + '$')}}
+          - backups={{=replace(inputs.parameters['backups'], '$', '$' + '$')}}
+          - binlogs={{=replace(inputs.parameters['binlogs'], '$', '$' + '$')}}
+          - timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}
+          - join-guard={{=replace(inputs.parameters['join-guard'], '$', '$' + '$')}}
+          - clone={{=replace(inputs.parameters['clone'], '$', '$' + '$')}}
+          - abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}
+          - from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}
+          - cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}
+          - memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}
+          - storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}
+          - profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -2826,6 +2910,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:

@@ -111,16 +111,16 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--servers={{inputs.parameters.servers}}"
-          - "--routers={{inputs.parameters.routers}}"
-          - "--delete-claims={{inputs.parameters.delete-claims}}"
-          - "--allow-outage={{inputs.parameters.allow-outage}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
-          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
-          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
-          - "--accept={{inputs.parameters.accept}}"
-          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
+          - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
+          - "--delete-claims={{=replace(inputs.parameters['delete-claims'], '$', '$' + '$')}}"
+          - "--allow-outage={{=replace(inputs.parameters['allow-outage'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}"
+          - "--transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
+          - "--max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -137,16 +137,28 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: '{{=replace(inputs.parameters[''can-ask''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -274,8 +286,8 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -292,6 +304,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
@@ -355,7 +379,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--approve={{inputs.parameters.approve}}"
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
         command:
           - step
           - drill-approval
@@ -370,8 +394,20 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: scale-cluster
         image: ghcr.io/tiphys/step:0.8.0
@@ -732,6 +768,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -784,18 +832,18 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - scale-cluster
-          - cluster={{inputs.parameters.cluster}}
-          - servers={{inputs.parameters.servers}}
-          - routers={{inputs.parameters.routers}}
-          - delete-claims={{inputs.parameters.delete-claims}}
-          - allow-outage={{inputs.parameters.allow-outage}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - timeout-seconds={{inputs.parameters.timeout-seconds}}
-          - transaction-seconds={{inputs.parameters.transaction-seconds}}
-          - accept={{inputs.parameters.accept}}
-          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}
+          - routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}
+          - delete-claims={{=replace(inputs.parameters['delete-claims'], '$', '$' + '$')}}
+          - allow-outage={{=replace(inputs.parameters['allow-outage'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}
+          - transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
+          - max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -810,6 +858,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:

@@ -10,7 +10,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
-  concurrencyPolicy: Forbid
+  concurrencyPolicy: Allow
   failedJobsHistoryLimit: 1
   schedules:
     - '* * * * *'

@@ -128,19 +128,19 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--cpu={{inputs.parameters.cpu}}"
-          - "--memory={{inputs.parameters.memory}}"
-          - "--buffer-pool={{inputs.parameters.buffer-pool}}"
-          - "--pending-timeout-seconds={{inputs.parameters.pending-timeout-seconds}}"
-          - "--member-timeout-seconds={{inputs.parameters.member-timeout-seconds}}"
-          - "--measure={{inputs.parameters.measure}}"
-          - "--allow-outage={{inputs.parameters.allow-outage}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
-          - "--sync-paused={{inputs.parameters.sync-paused}}"
-          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
-          - "--accept={{inputs.parameters.accept}}"
-          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
+          - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
+          - "--buffer-pool={{=replace(inputs.parameters['buffer-pool'], '$', '$' + '$')}}"
+          - "--pending-timeout-seconds={{=replace(inputs.parameters['pending-timeout-seconds'], '$', '$' + '$')}}"
+          - "--member-timeout-seconds={{=replace(inputs.parameters['member-timeout-seconds'], '$', '$' + '$')}}"
+          - "--measure={{=replace(inputs.parameters['measure'], '$', '$' + '$')}}"
+          - "--allow-outage={{=replace(inputs.parameters['allow-outage'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--sync-paused={{=replace(inputs.parameters['sync-paused'], '$', '$' + '$')}}"
+          - "--transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
+          - "--max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -157,16 +157,28 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: '{{=replace(inputs.parameters[''can-ask''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -285,8 +297,8 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -303,6 +315,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
@@ -366,7 +390,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--approve={{inputs.parameters.approve}}"
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
         command:
           - step
           - drill-approval
@@ -381,8 +405,20 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: set-resources
         image: ghcr.io/tiphys/step:0.8.0
@@ -628,6 +664,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -680,21 +728,21 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - set-resources
-          - cluster={{inputs.parameters.cluster}}
-          - cpu={{inputs.parameters.cpu}}
-          - memory={{inputs.parameters.memory}}
-          - buffer-pool={{inputs.parameters.buffer-pool}}
-          - pending-timeout-seconds={{inputs.parameters.pending-timeout-seconds}}
-          - member-timeout-seconds={{inputs.parameters.member-timeout-seconds}}
-          - measure={{inputs.parameters.measure}}
-          - allow-outage={{inputs.parameters.allow-outage}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - sync-paused={{inputs.parameters.sync-paused}}
-          - transaction-seconds={{inputs.parameters.transaction-seconds}}
-          - accept={{inputs.parameters.accept}}
-          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}
+          - memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}
+          - buffer-pool={{=replace(inputs.parameters['buffer-pool'], '$', '$' + '$')}}
+          - pending-timeout-seconds={{=replace(inputs.parameters['pending-timeout-seconds'], '$', '$' + '$')}}
+          - member-timeout-seconds={{=replace(inputs.parameters['member-timeout-seconds'], '$', '$' + '$')}}
+          - measure={{=replace(inputs.parameters['measure'], '$', '$' + '$')}}
+          - allow-outage={{=replace(inputs.parameters['allow-outage'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - sync-paused={{=replace(inputs.parameters['sync-paused'], '$', '$' + '$')}}
+          - transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
+          - max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -709,6 +757,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:

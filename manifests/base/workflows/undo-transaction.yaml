@@ -114,16 +114,16 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--gtid={{inputs.parameters.gtid}}"
-          - "--on-conflict={{inputs.parameters.on-conflict}}"
-          - "--rows-per-second={{inputs.parameters.rows-per-second}}"
-          - "--batch-rows={{inputs.parameters.batch-rows}}"
-          - "--history={{inputs.parameters.history}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
-          - "--level={{inputs.parameters.level}}"
-          - "--tables={{inputs.parameters.tables}}"
-          - "--accept={{inputs.parameters.accept}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--gtid={{=replace(inputs.parameters['gtid'], '$', '$' + '$')}}"
+          - "--on-conflict={{=replace(inputs.parameters['on-conflict'], '$', '$' + '$')}}"
+          - "--rows-per-second={{=replace(inputs.parameters['rows-per-second'], '$', '$' + '$')}}"
+          - "--batch-rows={{=replace(inputs.parameters['batch-rows'], '$', '$' + '$')}}"
+          - "--history={{=replace(inputs.parameters['history'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--level={{=replace(inputs.parameters['level'], '$', '$' + '$')}}"
+          - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -140,6 +140,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -269,7 +281,7 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_MUTEXES
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -424,15 +436,15 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--gtid={{inputs.parameters.gtid}}"
-          - "--on-conflict={{inputs.parameters.on-conflict}}"
-          - "--rows-per-second={{inputs.parameters.rows-per-second}}"
-          - "--batch-rows={{inputs.parameters.batch-rows}}"
-          - "--history={{inputs.parameters.history}}"
-          - "--level={{inputs.parameters.level}}"
-          - "--tables={{inputs.parameters.tables}}"
-          - "--accept={{inputs.parameters.accept}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--gtid={{=replace(inputs.parameters['gtid'], '$', '$' + '$')}}"
+          - "--on-conflict={{=replace(inputs.parameters['on-conflict'], '$', '$' + '$')}}"
+          - "--rows-per-second={{=replace(inputs.parameters['rows-per-second'], '$', '$' + '$')}}"
+          - "--batch-rows={{=replace(inputs.parameters['batch-rows'], '$', '$' + '$')}}"
+          - "--history={{=replace(inputs.parameters['history'], '$', '$' + '$')}}"
+          - "--level={{=replace(inputs.parameters['level'], '$', '$' + '$')}}"
+          - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -449,6 +461,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -578,17 +602,17 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -733,7 +757,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--approve={{inputs.parameters.approve}}"
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
         command:
           - step
           - drill-approval
@@ -748,8 +772,20 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: undo-transaction
         image: ghcr.io/tiphys/step:0.8.0
@@ -918,8 +954,8 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -936,6 +972,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:
@@ -1114,6 +1162,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -1166,18 +1226,18 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - undo-transaction
-          - cluster={{inputs.parameters.cluster}}
-          - gtid={{inputs.parameters.gtid}}
-          - on-conflict={{inputs.parameters.on-conflict}}
-          - rows-per-second={{inputs.parameters.rows-per-second}}
-          - batch-rows={{inputs.parameters.batch-rows}}
-          - history={{inputs.parameters.history}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - level={{inputs.parameters.level}}
-          - tables={{inputs.parameters.tables}}
-          - accept={{inputs.parameters.accept}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - gtid={{=replace(inputs.parameters['gtid'], '$', '$' + '$')}}
+          - on-conflict={{=replace(inputs.parameters['on-conflict'], '$', '$' + '$')}}
+          - rows-per-second={{=replace(inputs.parameters['rows-per-second'], '$', '$' + '$')}}
+          - batch-rows={{=replace(inputs.parameters['batch-rows'], '$', '$' + '$')}}
+          - history={{=replace(inputs.parameters['history'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - level={{=replace(inputs.parameters['level'], '$', '$' + '$')}}
+          - tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -1192,6 +1252,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: ghcr.io/tiphys/step:0.8.0
         resources:
           limits:

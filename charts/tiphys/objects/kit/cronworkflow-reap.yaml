@@ -10,7 +10,7 @@ metadata:
     app.kubernetes.io/part-of: tiphys
   namespace: '@NAMESPACE@'
 spec:
-  concurrencyPolicy: Forbid
+  concurrencyPolicy: Allow
   failedJobsHistoryLimit: 3
   schedules:
     - '*/5 * * * *'
@@ -18,5 +18,6 @@ spec:
   successfulJobsHistoryLimit: 1
   timezone: UTC
   workflowSpec:
+    activeDeadlineSeconds: 3900
     workflowTemplateRef:
       name: reap-once

@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/part-of: tiphys
   namespace: '@NAMESPACE@'
 spec:
-  concurrencyPolicy: Forbid
+  concurrencyPolicy: Allow
   failedJobsHistoryLimit: 1
   schedules:
     - '* * * * *'

@@ -14,3 +14,9 @@ rules:
     verbs:
       - create
       - patch
+  - apiGroups:
+      - ''
+    resources:
+      - pods
+    verbs:
+      - get

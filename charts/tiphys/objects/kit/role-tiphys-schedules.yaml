@@ -39,6 +39,13 @@ rules:
       - create
       - delete
   - apiGroups:
+      - ''
+    resources:
+      - pods
+    verbs:
+      - list
+      - delete
+  - apiGroups:
       - argoproj.io
     resourceNames:
       - schedule-binlogs

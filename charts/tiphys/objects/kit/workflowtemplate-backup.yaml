@@ -169,21 +169,21 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--include={{inputs.parameters.include}}"
-          - "--exclude={{inputs.parameters.exclude}}"
-          - "--parallel={{inputs.parameters.parallel}}"
-          - "--method={{inputs.parameters.method}}"
-          - "--server={{inputs.parameters.server}}"
-          - "--rate-limit={{inputs.parameters.rate-limit}}"
-          - "--lock-timeout={{inputs.parameters.lock-timeout}}"
-          - "--memory={{inputs.parameters.memory}}"
-          - "--allow-diverged={{inputs.parameters.allow-diverged}}"
-          - "--exact-json={{inputs.parameters.exact-json}}"
-          - "--differential={{inputs.parameters.differential}}"
-          - "--base-age-days={{inputs.parameters.base-age-days}}"
-          - "--keep-days={{inputs.parameters.keep-days}}"
-          - "--note={{inputs.parameters.note}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--include={{=replace(inputs.parameters['include'], '$', '$' + '$')}}"
+          - "--exclude={{=replace(inputs.parameters['exclude'], '$', '$' + '$')}}"
+          - "--parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}"
+          - "--method={{=replace(inputs.parameters['method'], '$', '$' + '$')}}"
+          - "--server={{=replace(inputs.parameters['server'], '$', '$' + '$')}}"
+          - "--rate-limit={{=replace(inputs.parameters['rate-limit'], '$', '$' + '$')}}"
+          - "--lock-timeout={{=replace(inputs.parameters['lock-timeout'], '$', '$' + '$')}}"
+          - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
+          - "--allow-diverged={{=replace(inputs.parameters['allow-diverged'], '$', '$' + '$')}}"
+          - "--exact-json={{=replace(inputs.parameters['exact-json'], '$', '$' + '$')}}"
+          - "--differential={{=replace(inputs.parameters['differential'], '$', '$' + '$')}}"
+          - "--base-age-days={{=replace(inputs.parameters['base-age-days'], '$', '$' + '$')}}"
+          - "--keep-days={{=replace(inputs.parameters['keep-days'], '$', '$' + '$')}}"
+          - "--note={{=replace(inputs.parameters['note'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -199,6 +199,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -451,7 +463,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -467,6 +479,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: '@IMAGE@'
         resources:
           limits:
@@ -547,6 +571,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -599,23 +635,23 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - backup
-          - cluster={{inputs.parameters.cluster}}
-          - include={{inputs.parameters.include}}
-          - exclude={{inputs.parameters.exclude}}
-          - parallel={{inputs.parameters.parallel}}
-          - method={{inputs.parameters.method}}
-          - server={{inputs.parameters.server}}
-          - rate-limit={{inputs.parameters.rate-limit}}
-          - lock-timeout={{inputs.parameters.lock-timeout}}
-          - memory={{inputs.parameters.memory}}
-          - allow-diverged={{inputs.parameters.allow-diverged}}
-          - exact-json={{inputs.parameters.exact-json}}
-          - differential={{inputs.parameters.differential}}
-          - base-age-days={{inputs.parameters.base-age-days}}
-          - keep-days={{inputs.parameters.keep-days}}
-          - note={{inputs.parameters.note}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - include={{=replace(inputs.parameters['include'], '$', '$' + '$')}}
+          - exclude={{=replace(inputs.parameters['exclude'], '$', '$' + '$')}}
+          - parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}
+          - method={{=replace(inputs.parameters['method'], '$', '$' + '$')}}
+          - server={{=replace(inputs.parameters['server'], '$', '$' + '$')}}
+          - rate-limit={{=replace(inputs.parameters['rate-limit'], '$', '$' + '$')}}
+          - lock-timeout={{=replace(inputs.parameters['lock-timeout'], '$', '$' + '$')}}
+          - memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}
+          - allow-diverged={{=replace(inputs.parameters['allow-diverged'], '$', '$' + '$')}}
+          - exact-json={{=replace(inputs.parameters['exact-json'], '$', '$' + '$')}}
+          - differential={{=replace(inputs.parameters['differential'], '$', '$' + '$')}}
+          - base-age-days={{=replace(inputs.parameters['base-age-days'], '$', '$' + '$')}}
+          - keep-days={{=replace(inputs.parameters['keep-days'], '$', '$' + '$')}}
+          - note={{=replace(inputs.parameters['note'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -630,6 +666,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: '@IMAGE@'
         resources:
           limits:

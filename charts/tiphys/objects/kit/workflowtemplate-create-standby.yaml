@@ -165,24 +165,24 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--from-cluster={{inputs.parameters.from-cluster}}"
-          - "--backup={{inputs.parameters.backup}}"
-          - "--delay={{inputs.parameters.delay}}"
-          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
-          - "--routers={{inputs.parameters.routers}}"
-          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
-          - "--like={{inputs.parameters.like}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
-          - "--servers={{inputs.parameters.servers}}"
-          - "--mycnf={{inputs.parameters.mycnf}}"
-          - "--storage={{inputs.parameters.storage}}"
-          - "--cpu={{inputs.parameters.cpu}}"
-          - "--memory={{inputs.parameters.memory}}"
-          - "--storage-class={{inputs.parameters.storage-class}}"
-          - "--profile={{inputs.parameters.profile}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--from-cluster={{=replace(inputs.parameters['from-cluster'], '$', '$' + '$')}}"
+          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--delay={{=replace(inputs.parameters['delay'], '$', '$' + '$')}}"
+          - "--skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}"
+          - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
+          - "--timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}"
+          - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
+          - "--storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}"
+          - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
+          - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
+          - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
+          - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -198,6 +198,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -318,15 +330,15 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: '{{=replace(inputs.parameters[''can-ask''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -435,33 +447,33 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--until={{inputs.parameters.until}}"
-          - "--until-gtid={{inputs.parameters.until-gtid}}"
-          - "--before-gtid={{inputs.parameters.before-gtid}}"
-          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--backup={{inputs.parameters.backup}}"
-          - "--from-cluster={{inputs.parameters.from-cluster}}"
-          - "--schemas={{inputs.parameters.schemas}}"
-          - "--tables={{inputs.parameters.tables}}"
-          - "--invisible-key={{inputs.parameters.invisible-key}}"
-          - "--accept-missing={{inputs.parameters.accept-missing}}"
-          - "--keep-events-disabled={{inputs.parameters.keep-events-disabled}}"
-          - "--like={{inputs.parameters.like}}"
-          - "--abandon={{inputs.parameters.abandon}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
-          - "--version={{inputs.parameters.version}}"
-          - "--servers={{inputs.parameters.servers}}"
-          - "--clone={{inputs.parameters.clone}}"
-          - "--mycnf={{inputs.parameters.mycnf}}"
-          - "--routers={{inputs.parameters.routers}}"
-          - "--storage={{inputs.parameters.storage}}"
-          - "--cpu={{inputs.parameters.cpu}}"
-          - "--memory={{inputs.parameters.memory}}"
-          - "--storage-class={{inputs.parameters.storage-class}}"
-          - "--profile={{inputs.parameters.profile}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--until={{=replace(inputs.parameters['until'], '$', '$' + '$')}}"
+          - "--until-gtid={{=replace(inputs.parameters['until-gtid'], '$', '$' + '$')}}"
+          - "--before-gtid={{=replace(inputs.parameters['before-gtid'], '$', '$' + '$')}}"
+          - "--skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--from-cluster={{=replace(inputs.parameters['from-cluster'], '$', '$' + '$')}}"
+          - "--schemas={{=replace(inputs.parameters['schemas'], '$', '$' + '$')}}"
+          - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
+          - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
+          - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
+          - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
+          - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
+          - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
+          - "--clone={{=replace(inputs.parameters['clone'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
+          - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
+          - "--storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}"
+          - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
+          - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
+          - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
+          - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -477,6 +489,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -597,15 +621,15 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -770,23 +794,23 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--backup={{inputs.parameters.backup}}"
-          - "--like={{inputs.parameters.like}}"
-          - "--servers={{inputs.parameters.servers}}"
-          - "--start-with={{inputs.parameters.start-with}}"
-          - "--routers={{inputs.parameters.routers}}"
-          - "--storage={{inputs.parameters.storage}}"
-          - "--version={{inputs.parameters.version}}"
-          - "--mycnf={{inputs.parameters.mycnf}}"
-          - "--environment={{inputs.parameters.environment}}"
-          - "--drills={{inputs.parameters.drills}}"
-          - "--cpu={{inputs.parameters.cpu}}"
-          - "--memory={{inputs.parameters.memory}}"
-          - "--storage-class={{inputs.parameters.storage-class}}"
-          - "--profile={{inputs.parameters.profile}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
+          - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
+          - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
+          - "--storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}"
+          - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
+          - "--environment={{=replace(inputs.parameters['environment'], '$', '$' + '$')}}"
+          - "--drills={{=replace(inputs.parameters['drills'], '$', '$' + '$')}}"
+          - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
+          - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
+          - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
+          - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -802,6 +826,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -922,17 +958,17 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_RESTORE
-            value: '{{inputs.parameters.request}}'
+            value: '{{=replace(inputs.parameters[''request''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -1017,23 +1053,23 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--backup={{inputs.parameters.backup}}"
-          - "--like={{inputs.parameters.like}}"
-          - "--servers={{inputs.parameters.servers}}"
-          - "--start-with={{inputs.parameters.start-with}}"
-          - "--routers={{inputs.parameters.routers}}"
-          - "--storage={{inputs.parameters.storage}}"
-          - "--version={{inputs.parameters.version}}"
-          - "--mycnf={{inputs.parameters.mycnf}}"
-          - "--environment={{inputs.parameters.environment}}"
-          - "--drills={{inputs.parameters.drills}}"
-          - "--cpu={{inputs.parameters.cpu}}"
-          - "--memory={{inputs.parameters.memory}}"
-          - "--storage-class={{inputs.parameters.storage-class}}"
-          - "--profile={{inputs.parameters.profile}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
+          - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
+          - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
+          - "--storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}"
+          - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
+          - "--environment={{=replace(inputs.parameters['environment'], '$', '$' + '$')}}"
+          - "--drills={{=replace(inputs.parameters['drills'], '$', '$' + '$')}}"
+          - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
+          - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
+          - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
+          - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1049,6 +1085,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -1169,17 +1217,17 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_RESTORE
-            value: '{{inputs.parameters.request}}'
+            value: '{{=replace(inputs.parameters[''request''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -1263,23 +1311,23 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--servers={{inputs.parameters.servers}}"
-          - "--routers={{inputs.parameters.routers}}"
-          - "--version={{inputs.parameters.version}}"
-          - "--mycnf={{inputs.parameters.mycnf}}"
-          - "--storage={{inputs.parameters.storage}}"
-          - "--environment={{inputs.parameters.environment}}"
-          - "--drills={{inputs.parameters.drills}}"
-          - "--backups={{inputs.parameters.backups}}"
-          - "--binlogs={{inputs.parameters.binlogs}}"
-          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
-          - "--join-guard={{inputs.parameters.join-guard}}"
-          - "--cpu={{inputs.parameters.cpu}}"
-          - "--memory={{inputs.parameters.memory}}"
-          - "--storage-class={{inputs.parameters.storage-class}}"
-          - "--profile={{inputs.parameters.profile}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
+          - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
+          - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
+          - "--storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}"
+          - "--environment={{=replace(inputs.parameters['environment'], '$', '$' + '$')}}"
+          - "--drills={{=replace(inputs.parameters['drills'], '$', '$' + '$')}}"
+          - "--backups={{=replace(inputs.parameters['backups'], '$', '$' + '$')}}"
+          - "--binlogs={{=replace(inputs.parameters['binlogs'], '$', '$' + '$')}}"
+          - "--timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}"
+          - "--join-guard={{=replace(inputs.parameters['join-guard'], '$', '$' + '$')}}"
+          - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
+          - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
+          - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
+          - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1295,18 +1343,30 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_RESTORE
-            value: '{{inputs.parameters.request}}'
+            value: '{{=replace(inputs.parameters[''request''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -1455,28 +1515,28 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--until={{inputs.parameters.until}}"
-          - "--until-gtid={{inputs.parameters.until-gtid}}"
-          - "--before-gtid={{inputs.parameters.before-gtid}}"
-          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--backup={{inputs.parameters.backup}}"
-          - "--from-cluster={{inputs.parameters.from-cluster}}"
-          - "--schemas={{inputs.parameters.schemas}}"
-          - "--tables={{inputs.parameters.tables}}"
-          - "--invisible-key={{inputs.parameters.invisible-key}}"
-          - "--accept-missing={{inputs.parameters.accept-missing}}"
-          - "--keep-events-disabled={{inputs.parameters.keep-events-disabled}}"
-          - "--like={{inputs.parameters.like}}"
-          - "--abandon={{inputs.parameters.abandon}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
-          - "--create={{inputs.parameters.create}}"
-          - "--replace={{inputs.parameters.replace}}"
-          - "--parallel={{inputs.parameters.parallel}}"
-          - "--grow-to={{inputs.parameters.grow-to}}"
-          - "--chosen={{inputs.parameters.chosen}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--until={{=replace(inputs.parameters['until'], '$', '$' + '$')}}"
+          - "--until-gtid={{=replace(inputs.parameters['until-gtid'], '$', '$' + '$')}}"
+          - "--before-gtid={{=replace(inputs.parameters['before-gtid'], '$', '$' + '$')}}"
+          - "--skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--from-cluster={{=replace(inputs.parameters['from-cluster'], '$', '$' + '$')}}"
+          - "--schemas={{=replace(inputs.parameters['schemas'], '$', '$' + '$')}}"
+          - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
+          - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
+          - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
+          - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
+          - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--create={{=replace(inputs.parameters['create'], '$', '$' + '$')}}"
+          - "--replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}"
+          - "--parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}"
+          - "--grow-to={{=replace(inputs.parameters['grow-to'], '$', '$' + '$')}}"
+          - "--chosen={{=replace(inputs.parameters['chosen'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1492,6 +1552,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -1612,15 +1684,15 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -2096,16 +2168,16 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--from-cluster={{inputs.parameters.from-cluster}}"
-          - "--backup={{inputs.parameters.backup}}"
-          - "--delay={{inputs.parameters.delay}}"
-          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
-          - "--routers={{inputs.parameters.routers}}"
-          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
-          - "--like={{inputs.parameters.like}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--from-cluster={{=replace(inputs.parameters['from-cluster'], '$', '$' + '$')}}"
+          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--delay={{=replace(inputs.parameters['delay'], '$', '$' + '$')}}"
+          - "--skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}"
+          - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
+          - "--timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}"
+          - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -2121,6 +2193,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -2241,15 +2325,15 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -2355,7 +2439,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--approve={{inputs.parameters.approve}}"
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
         command:
           - step
           - drill-approval
@@ -2370,8 +2454,20 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: create-standby
         image: '@IMAGE@'
@@ -2684,6 +2780,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -2736,32 +2844,32 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - create-standby
-          - cluster={{inputs.parameters.cluster}}
-          - from-bucket={{inputs.parameters.from-bucket}}
-          - from-namespace={{inputs.parameters.from-namespace}}
-          - from-cluster={{inputs.parameters.from-cluster}}
-          - backup={{inputs.parameters.backup}}
-          - delay={{inputs.parameters.delay}}
-          - skip-gtid={{inputs.parameters.skip-gtid}}
-          - routers={{inputs.parameters.routers}}
-          - timeout-seconds={{inputs.parameters.timeout-seconds}}
-          - like={{inputs.parameters.like}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - servers={{inputs.parameters.servers}}
-          - version={{inputs.parameters.version}}
-          - mycnf={{inputs.parameters.mycnf}}
-          - storage={{inputs.parameters.storage}}
-          - environment={{inputs.parameters.environment}}
-          - drills={{inputs.parameters.drills}}
-          - backups={{inputs.parameters.backups}}
-          - binlogs={{inputs.parameters.binlogs}}
-          - parallel={{inputs.parameters.parallel}}
-          - cpu={{inputs.parameters.cpu}}
-          - memory={{inputs.parameters.memory}}
-          - storage-class={{inputs.parameters.storage-class}}
-          - profile={{inputs.parameters.profile}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}
+          - from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}
+          - from-cluster={{=replace(inputs.parameters['from-cluster'], '$', '$' + '$')}}
+          - backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}
+          - delay={{=replace(inputs.parameters['delay'], '$', '$' + '$')}}
+          - skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}
+          - routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}
+          - timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}
+          - like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}
+          - version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}
+          - mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}
+          - storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}
+          - environment={{=replace(inputs.parameters['environment'], '$', '$' + '$')}}
+          - drills={{=replace(inputs.parameters['drills'], '$', '$' + '$')}}
+          - backups={{=replace(inputs.parameters['backups'], '$', '$' + '$')}}
+          - binlogs={{=replace(inputs.parameters['binlogs'], '$', '$' + '$')}}
+          - parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}
+          - cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}
+          - memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}
+          - storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}
+          - profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -2776,6 +2884,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: '@IMAGE@'
         resources:
           limits:

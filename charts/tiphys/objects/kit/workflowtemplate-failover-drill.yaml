@@ -235,17 +235,17 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
-          - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
-          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
-          - "--accept={{inputs.parameters.accept}}"
-          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
-          - "--fault={{inputs.parameters.fault}}"
-          - "--survivor={{inputs.parameters.survivor}}"
-          - "--allow-outage={{inputs.parameters.allow-outage}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}"
+          - "--app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}"
+          - "--max-app-downtime-seconds={{=replace(inputs.parameters['max-app-downtime-seconds'], '$', '$' + '$')}}"
+          - "--transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
+          - "--max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}"
+          - "--fault={{=replace(inputs.parameters['fault'], '$', '$' + '$')}}"
+          - "--survivor={{=replace(inputs.parameters['survivor'], '$', '$' + '$')}}"
+          - "--allow-outage={{=replace(inputs.parameters['allow-outage'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -262,6 +262,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -459,28 +471,28 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
-          - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
-          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
-          - "--accept={{inputs.parameters.accept}}"
-          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
-          - "--fault={{inputs.parameters.fault}}"
-          - "--survivor={{inputs.parameters.survivor}}"
-          - "--allow-outage={{inputs.parameters.allow-outage}}"
-          - "--max-write-downtime-seconds={{inputs.parameters.max-write-downtime-seconds}}"
-          - "--max-lost-writes={{inputs.parameters.max-lost-writes}}"
-          - "--steady-seconds={{inputs.parameters.steady-seconds}}"
-          - "--settle-seconds={{inputs.parameters.settle-seconds}}"
-          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
-          - "--write-interval-ms={{inputs.parameters.write-interval-ms}}"
-          - "--writers={{inputs.parameters.writers}}"
-          - "--readers={{inputs.parameters.readers}}"
-          - "--abort-no-quorum-seconds={{inputs.parameters.abort-no-quorum-seconds}}"
-          - "--abort-no-primary-seconds={{inputs.parameters.abort-no-primary-seconds}}"
-          - "--abort-write-downtime-seconds={{inputs.parameters.abort-write-downtime-seconds}}"
-          - "--hold-seconds={{inputs.parameters.hold-seconds}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}"
+          - "--app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}"
+          - "--max-app-downtime-seconds={{=replace(inputs.parameters['max-app-downtime-seconds'], '$', '$' + '$')}}"
+          - "--transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
+          - "--max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}"
+          - "--fault={{=replace(inputs.parameters['fault'], '$', '$' + '$')}}"
+          - "--survivor={{=replace(inputs.parameters['survivor'], '$', '$' + '$')}}"
+          - "--allow-outage={{=replace(inputs.parameters['allow-outage'], '$', '$' + '$')}}"
+          - "--max-write-downtime-seconds={{=replace(inputs.parameters['max-write-downtime-seconds'], '$', '$' + '$')}}"
+          - "--max-lost-writes={{=replace(inputs.parameters['max-lost-writes'], '$', '$' + '$')}}"
+          - "--steady-seconds={{=replace(inputs.parameters['steady-seconds'], '$', '$' + '$')}}"
+          - "--settle-seconds={{=replace(inputs.parameters['settle-seconds'], '$', '$' + '$')}}"
+          - "--timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}"
+          - "--write-interval-ms={{=replace(inputs.parameters['write-interval-ms'], '$', '$' + '$')}}"
+          - "--writers={{=replace(inputs.parameters['writers'], '$', '$' + '$')}}"
+          - "--readers={{=replace(inputs.parameters['readers'], '$', '$' + '$')}}"
+          - "--abort-no-quorum-seconds={{=replace(inputs.parameters['abort-no-quorum-seconds'], '$', '$' + '$')}}"
+          - "--abort-no-primary-seconds={{=replace(inputs.parameters['abort-no-primary-seconds'], '$', '$' + '$')}}"
+          - "--abort-write-downtime-seconds={{=replace(inputs.parameters['abort-write-downtime-seconds'], '$', '$' + '$')}}"
+          - "--hold-seconds={{=replace(inputs.parameters['hold-seconds'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -497,6 +509,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -600,17 +624,17 @@ spec:
                 key: installation-id
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -716,7 +740,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}"
         command:
           - step
           - drill-report
@@ -731,6 +755,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_ARGO_UI_URL
             valueFrom:
               configMapKeyRef:
@@ -738,7 +774,7 @@ spec:
                 key: argo-ui-url
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_RUNBOOK
             value: failover-drill
         image: '@IMAGE@'
@@ -909,6 +945,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -1017,7 +1065,7 @@ spec:
                 key: argo-ui-url
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -1100,8 +1148,8 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -1118,6 +1166,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: '@IMAGE@'
         resources:
           limits:
@@ -1161,7 +1221,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--approve={{inputs.parameters.approve}}"
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
         command:
           - step
           - drill-approval
@@ -1176,8 +1236,20 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: failover-drill
         image: '@IMAGE@'
@@ -1587,6 +1659,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -1639,32 +1723,32 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - failover-drill
-          - cluster={{inputs.parameters.cluster}}
-          - fault={{inputs.parameters.fault}}
-          - survivor={{inputs.parameters.survivor}}
-          - allow-outage={{inputs.parameters.allow-outage}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - hold-seconds={{inputs.parameters.hold-seconds}}
-          - app-url={{inputs.parameters.app-url}}
-          - app-verify-tls={{inputs.parameters.app-verify-tls}}
-          - max-write-downtime-seconds={{inputs.parameters.max-write-downtime-seconds}}
-          - max-lost-writes={{inputs.parameters.max-lost-writes}}
-          - steady-seconds={{inputs.parameters.steady-seconds}}
-          - settle-seconds={{inputs.parameters.settle-seconds}}
-          - timeout-seconds={{inputs.parameters.timeout-seconds}}
-          - write-interval-ms={{inputs.parameters.write-interval-ms}}
-          - writers={{inputs.parameters.writers}}
-          - readers={{inputs.parameters.readers}}
-          - keep-ledger={{inputs.parameters.keep-ledger}}
-          - abort-no-quorum-seconds={{inputs.parameters.abort-no-quorum-seconds}}
-          - abort-no-primary-seconds={{inputs.parameters.abort-no-primary-seconds}}
-          - abort-write-downtime-seconds={{inputs.parameters.abort-write-downtime-seconds}}
-          - transaction-seconds={{inputs.parameters.transaction-seconds}}
-          - accept={{inputs.parameters.accept}}
-          - max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}
-          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - fault={{=replace(inputs.parameters['fault'], '$', '$' + '$')}}
+          - survivor={{=replace(inputs.parameters['survivor'], '$', '$' + '$')}}
+          - allow-outage={{=replace(inputs.parameters['allow-outage'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - hold-seconds={{=replace(inputs.parameters['hold-seconds'], '$', '$' + '$')}}
+          - app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}
+          - app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}
+          - max-write-downtime-seconds={{=replace(inputs.parameters['max-write-downtime-seconds'], '$', '$' + '$')}}
+          - max-lost-writes={{=replace(inputs.parameters['max-lost-writes'], '$', '$' + '$')}}
+          - steady-seconds={{=replace(inputs.parameters['steady-seconds'], '$', '$' + '$')}}
+          - settle-seconds={{=replace(inputs.parameters['settle-seconds'], '$', '$' + '$')}}
+          - timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}
+          - write-interval-ms={{=replace(inputs.parameters['write-interval-ms'], '$', '$' + '$')}}
+          - writers={{=replace(inputs.parameters['writers'], '$', '$' + '$')}}
+          - readers={{=replace(inputs.parameters['readers'], '$', '$' + '$')}}
+          - keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}
+          - abort-no-quorum-seconds={{=replace(inputs.parameters['abort-no-quorum-seconds'], '$', '$' + '$')}}
+          - abort-no-primary-seconds={{=replace(inputs.parameters['abort-no-primary-seconds'], '$', '$' + '$')}}
+          - abort-write-downtime-seconds={{=replace(inputs.parameters['abort-write-downtime-seconds'], '$', '$' + '$')}}
+          - transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
+          - max-app-downtime-seconds={{=replace(inputs.parameters['max-app-downtime-seconds'], '$', '$' + '$')}}
+          - max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -1679,6 +1763,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: '@IMAGE@'
         resources:
           limits:

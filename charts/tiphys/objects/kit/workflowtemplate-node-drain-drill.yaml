@@ -266,22 +266,22 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
-          - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
-          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
-          - "--accept={{inputs.parameters.accept}}"
-          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
-          - "--target={{inputs.parameters.target}}"
-          - "--node={{inputs.parameters.node}}"
-          - "--switchover-first={{inputs.parameters.switchover-first}}"
-          - "--eviction-seconds={{inputs.parameters.eviction-seconds}}"
-          - "--delete-emptydir-data={{inputs.parameters.delete-emptydir-data}}"
-          - "--force={{inputs.parameters.force}}"
-          - "--empty-dir={{inputs.parameters.empty-dir}}"
-          - "--unmanaged={{inputs.parameters.unmanaged}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}"
+          - "--app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}"
+          - "--max-app-downtime-seconds={{=replace(inputs.parameters['max-app-downtime-seconds'], '$', '$' + '$')}}"
+          - "--transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
+          - "--max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}"
+          - "--target={{=replace(inputs.parameters['target'], '$', '$' + '$')}}"
+          - "--node={{=replace(inputs.parameters['node'], '$', '$' + '$')}}"
+          - "--switchover-first={{=replace(inputs.parameters['switchover-first'], '$', '$' + '$')}}"
+          - "--eviction-seconds={{=replace(inputs.parameters['eviction-seconds'], '$', '$' + '$')}}"
+          - "--delete-emptydir-data={{=replace(inputs.parameters['delete-emptydir-data'], '$', '$' + '$')}}"
+          - "--force={{=replace(inputs.parameters['force'], '$', '$' + '$')}}"
+          - "--empty-dir={{=replace(inputs.parameters['empty-dir'], '$', '$' + '$')}}"
+          - "--unmanaged={{=replace(inputs.parameters['unmanaged'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -298,6 +298,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -510,34 +522,34 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
-          - "--max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}"
-          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
-          - "--accept={{inputs.parameters.accept}}"
-          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
-          - "--target={{inputs.parameters.target}}"
-          - "--node={{inputs.parameters.node}}"
-          - "--switchover-first={{inputs.parameters.switchover-first}}"
-          - "--eviction-seconds={{inputs.parameters.eviction-seconds}}"
-          - "--delete-emptydir-data={{inputs.parameters.delete-emptydir-data}}"
-          - "--force={{inputs.parameters.force}}"
-          - "--empty-dir={{inputs.parameters.empty-dir}}"
-          - "--unmanaged={{inputs.parameters.unmanaged}}"
-          - "--max-write-downtime-seconds={{inputs.parameters.max-write-downtime-seconds}}"
-          - "--max-lost-writes={{inputs.parameters.max-lost-writes}}"
-          - "--steady-seconds={{inputs.parameters.steady-seconds}}"
-          - "--settle-seconds={{inputs.parameters.settle-seconds}}"
-          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
-          - "--write-interval-ms={{inputs.parameters.write-interval-ms}}"
-          - "--writers={{inputs.parameters.writers}}"
-          - "--readers={{inputs.parameters.readers}}"
-          - "--abort-no-quorum-seconds={{inputs.parameters.abort-no-quorum-seconds}}"
-          - "--abort-no-primary-seconds={{inputs.parameters.abort-no-primary-seconds}}"
-          - "--abort-write-downtime-seconds={{inputs.parameters.abort-write-downtime-seconds}}"
-          - "--hold-seconds={{inputs.parameters.hold-seconds}}"
-          - "--spread-members={{inputs.parameters.spread-members}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}"
+          - "--app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}"
+          - "--max-app-downtime-seconds={{=replace(inputs.parameters['max-app-downtime-seconds'], '$', '$' + '$')}}"
+          - "--transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
+          - "--max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}"
+          - "--target={{=replace(inputs.parameters['target'], '$', '$' + '$')}}"
+          - "--node={{=replace(inputs.parameters['node'], '$', '$' + '$')}}"
+          - "--switchover-first={{=replace(inputs.parameters['switchover-first'], '$', '$' + '$')}}"
+          - "--eviction-seconds={{=replace(inputs.parameters['eviction-seconds'], '$', '$' + '$')}}"
+          - "--delete-emptydir-data={{=replace(inputs.parameters['delete-emptydir-data'], '$', '$' + '$')}}"
+          - "--force={{=replace(inputs.parameters['force'], '$', '$' + '$')}}"
+          - "--empty-dir={{=replace(inputs.parameters['empty-dir'], '$', '$' + '$')}}"
+          - "--unmanaged={{=replace(inputs.parameters['unmanaged'], '$', '$' + '$')}}"
+          - "--max-write-downtime-seconds={{=replace(inputs.parameters['max-write-downtime-seconds'], '$', '$' + '$')}}"
+          - "--max-lost-writes={{=replace(inputs.parameters['max-lost-writes'], '$', '$' + '$')}}"
+          - "--steady-seconds={{=replace(inputs.parameters['steady-seconds'], '$', '$' + '$')}}"
+          - "--settle-seconds={{=replace(inputs.parameters['settle-seconds'], '$', '$' + '$')}}"
+          - "--timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}"
+          - "--write-interval-ms={{=replace(inputs.parameters['write-interval-ms'], '$', '$' + '$')}}"
+          - "--writers={{=replace(inputs.parameters['writers'], '$', '$' + '$')}}"
+          - "--readers={{=replace(inputs.parameters['readers'], '$', '$' + '$')}}"
+          - "--abort-no-quorum-seconds={{=replace(inputs.parameters['abort-no-quorum-seconds'], '$', '$' + '$')}}"
+          - "--abort-no-primary-seconds={{=replace(inputs.parameters['abort-no-primary-seconds'], '$', '$' + '$')}}"
+          - "--abort-write-downtime-seconds={{=replace(inputs.parameters['abort-write-downtime-seconds'], '$', '$' + '$')}}"
+          - "--hold-seconds={{=replace(inputs.parameters['hold-seconds'], '$', '$' + '$')}}"
+          - "--spread-members={{=replace(inputs.parameters['spread-members'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -554,6 +566,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -657,17 +681,17 @@ spec:
                 key: installation-id
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -779,7 +803,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}"
         command:
           - step
           - drill-report
@@ -794,6 +818,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_ARGO_UI_URL
             valueFrom:
               configMapKeyRef:
@@ -801,7 +837,7 @@ spec:
                 key: argo-ui-url
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_RUNBOOK
             value: node-drain-drill
         image: '@IMAGE@'
@@ -972,6 +1008,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -1080,7 +1128,7 @@ spec:
                 key: argo-ui-url
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -1163,8 +1211,8 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -1181,6 +1229,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: '@IMAGE@'
         resources:
           limits:
@@ -1224,7 +1284,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--approve={{inputs.parameters.approve}}"
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
         command:
           - step
           - drill-approval
@@ -1239,8 +1299,20 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: node-drain-drill
         image: '@IMAGE@'
@@ -1718,6 +1790,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -1770,38 +1854,38 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - node-drain-drill
-          - cluster={{inputs.parameters.cluster}}
-          - target={{inputs.parameters.target}}
-          - node={{inputs.parameters.node}}
-          - switchover-first={{inputs.parameters.switchover-first}}
-          - eviction-seconds={{inputs.parameters.eviction-seconds}}
-          - delete-emptydir-data={{inputs.parameters.delete-emptydir-data}}
-          - force={{inputs.parameters.force}}
-          - empty-dir={{inputs.parameters.empty-dir}}
-          - unmanaged={{inputs.parameters.unmanaged}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - hold-seconds={{inputs.parameters.hold-seconds}}
-          - spread-members={{inputs.parameters.spread-members}}
-          - app-url={{inputs.parameters.app-url}}
-          - app-verify-tls={{inputs.parameters.app-verify-tls}}
-          - max-write-downtime-seconds={{inputs.parameters.max-write-downtime-seconds}}
-          - max-lost-writes={{inputs.parameters.max-lost-writes}}
-          - steady-seconds={{inputs.parameters.steady-seconds}}
-          - settle-seconds={{inputs.parameters.settle-seconds}}
-          - timeout-seconds={{inputs.parameters.timeout-seconds}}
-          - write-interval-ms={{inputs.parameters.write-interval-ms}}
-          - writers={{inputs.parameters.writers}}
-          - readers={{inputs.parameters.readers}}
-          - keep-ledger={{inputs.parameters.keep-ledger}}
-          - abort-no-quorum-seconds={{inputs.parameters.abort-no-quorum-seconds}}
-          - abort-no-primary-seconds={{inputs.parameters.abort-no-primary-seconds}}
-          - abort-write-downtime-seconds={{inputs.parameters.abort-write-downtime-seconds}}
-          - transaction-seconds={{inputs.parameters.transaction-seconds}}
-          - accept={{inputs.parameters.accept}}
-          - max-app-downtime-seconds={{inputs.parameters.max-app-downtime-seconds}}
-          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - target={{=replace(inputs.parameters['target'], '$', '$' + '$')}}
+          - node={{=replace(inputs.parameters['node'], '$', '$' + '$')}}
+          - switchover-first={{=replace(inputs.parameters['switchover-first'], '$', '$' + '$')}}
+          - eviction-seconds={{=replace(inputs.parameters['eviction-seconds'], '$', '$' + '$')}}
+          - delete-emptydir-data={{=replace(inputs.parameters['delete-emptydir-data'], '$', '$' + '$')}}
+          - force={{=replace(inputs.parameters['force'], '$', '$' + '$')}}
+          - empty-dir={{=replace(inputs.parameters['empty-dir'], '$', '$' + '$')}}
+          - unmanaged={{=replace(inputs.parameters['unmanaged'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - hold-seconds={{=replace(inputs.parameters['hold-seconds'], '$', '$' + '$')}}
+          - spread-members={{=replace(inputs.parameters['spread-members'], '$', '$' + '$')}}
+          - app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}
+          - app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}
+          - max-write-downtime-seconds={{=replace(inputs.parameters['max-write-downtime-seconds'], '$', '$' + '$')}}
+          - max-lost-writes={{=replace(inputs.parameters['max-lost-writes'], '$', '$' + '$')}}
+          - steady-seconds={{=replace(inputs.parameters['steady-seconds'], '$', '$' + '$')}}
+          - settle-seconds={{=replace(inputs.parameters['settle-seconds'], '$', '$' + '$')}}
+          - timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}
+          - write-interval-ms={{=replace(inputs.parameters['write-interval-ms'], '$', '$' + '$')}}
+          - writers={{=replace(inputs.parameters['writers'], '$', '$' + '$')}}
+          - readers={{=replace(inputs.parameters['readers'], '$', '$' + '$')}}
+          - keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}
+          - abort-no-quorum-seconds={{=replace(inputs.parameters['abort-no-quorum-seconds'], '$', '$' + '$')}}
+          - abort-no-primary-seconds={{=replace(inputs.parameters['abort-no-primary-seconds'], '$', '$' + '$')}}
+          - abort-write-downtime-seconds={{=replace(inputs.parameters['abort-write-downtime-seconds'], '$', '$' + '$')}}
+          - transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
+          - max-app-downtime-seconds={{=replace(inputs.parameters['max-app-downtime-seconds'], '$', '$' + '$')}}
+          - max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -1816,6 +1900,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: '@IMAGE@'
         resources:
           limits:

@@ -112,17 +112,17 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--tables={{inputs.parameters.tables}}"
-          - "--until={{inputs.parameters.until}}"
-          - "--until-gtid={{inputs.parameters.until-gtid}}"
-          - "--before-gtid={{inputs.parameters.before-gtid}}"
-          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--backup={{inputs.parameters.backup}}"
-          - "--replace={{inputs.parameters.replace}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
+          - "--until={{=replace(inputs.parameters['until'], '$', '$' + '$')}}"
+          - "--until-gtid={{=replace(inputs.parameters['until-gtid'], '$', '$' + '$')}}"
+          - "--before-gtid={{=replace(inputs.parameters['before-gtid'], '$', '$' + '$')}}"
+          - "--skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -139,6 +139,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -351,15 +363,15 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--until={{inputs.parameters.until}}"
-          - "--until-gtid={{inputs.parameters.until-gtid}}"
-          - "--before-gtid={{inputs.parameters.before-gtid}}"
-          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--replace={{inputs.parameters.replace}}"
-          - "--request={{inputs.parameters.request}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--until={{=replace(inputs.parameters['until'], '$', '$' + '$')}}"
+          - "--until-gtid={{=replace(inputs.parameters['until-gtid'], '$', '$' + '$')}}"
+          - "--before-gtid={{=replace(inputs.parameters['before-gtid'], '$', '$' + '$')}}"
+          - "--skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}"
+          - "--request={{=replace(inputs.parameters['request'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -376,6 +388,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -496,15 +520,15 @@ spec:
                 key: clone-networks
                 optional: true
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: "false"
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: recover-table
         image: '@IMAGE@'
@@ -594,7 +618,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -611,6 +635,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -772,7 +808,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--approve={{inputs.parameters.approve}}"
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
         command:
           - step
           - drill-approval
@@ -787,8 +823,20 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: recover-table
         image: '@IMAGE@'
@@ -1095,6 +1143,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -1147,19 +1207,19 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - recover-table
-          - cluster={{inputs.parameters.cluster}}
-          - tables={{inputs.parameters.tables}}
-          - until={{inputs.parameters.until}}
-          - until-gtid={{inputs.parameters.until-gtid}}
-          - before-gtid={{inputs.parameters.before-gtid}}
-          - skip-gtid={{inputs.parameters.skip-gtid}}
-          - backup={{inputs.parameters.backup}}
-          - replace={{inputs.parameters.replace}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - from-bucket={{inputs.parameters.from-bucket}}
-          - from-namespace={{inputs.parameters.from-namespace}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}
+          - until={{=replace(inputs.parameters['until'], '$', '$' + '$')}}
+          - until-gtid={{=replace(inputs.parameters['until-gtid'], '$', '$' + '$')}}
+          - before-gtid={{=replace(inputs.parameters['before-gtid'], '$', '$' + '$')}}
+          - skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}
+          - backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}
+          - replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}
+          - from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -1174,6 +1234,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: '@IMAGE@'
         resources:
           limits:

@@ -158,18 +158,18 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--method={{inputs.parameters.method}}"
-          - "--since={{inputs.parameters.since}}"
-          - "--member-timeout-seconds={{inputs.parameters.member-timeout-seconds}}"
-          - "--measure={{inputs.parameters.measure}}"
-          - "--app-url={{inputs.parameters.app-url}}"
-          - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
-          - "--allow-outage={{inputs.parameters.allow-outage}}"
-          - "--dry-run={{inputs.parameters.dry-run}}"
-          - "--transaction-seconds={{inputs.parameters.transaction-seconds}}"
-          - "--accept={{inputs.parameters.accept}}"
-          - "--max-pause-seconds={{inputs.parameters.max-pause-seconds}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--method={{=replace(inputs.parameters['method'], '$', '$' + '$')}}"
+          - "--since={{=replace(inputs.parameters['since'], '$', '$' + '$')}}"
+          - "--member-timeout-seconds={{=replace(inputs.parameters['member-timeout-seconds'], '$', '$' + '$')}}"
+          - "--measure={{=replace(inputs.parameters['measure'], '$', '$' + '$')}}"
+          - "--app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}"
+          - "--app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}"
+          - "--allow-outage={{=replace(inputs.parameters['allow-outage'], '$', '$' + '$')}}"
+          - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
+          - "--max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -186,16 +186,28 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_CAN_ASK
-            value: '{{inputs.parameters.can-ask}}'
+            value: '{{=replace(inputs.parameters[''can-ask''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_APPROVED_AT
-            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.[''approved-at''] ?? ''''), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUN_SECONDS
             value: '{{workflow.duration}}'
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_approved_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_approved_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ANSWERED_RUN
-            value: '{{=workflow.outputs?.parameters?.internal_answered_run ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -325,8 +337,8 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--keep-ledger={{=replace(inputs.parameters['keep-ledger'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -343,6 +355,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: '@IMAGE@'
         resources:
           limits:
@@ -406,7 +430,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--approve={{inputs.parameters.approve}}"
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
         command:
           - step
           - drill-approval
@@ -421,8 +445,20 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_PLAN
-            value: '{{=workflow.outputs?.parameters?.internal_requested_plan ?? false}}'
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: rolling-restart
         image: '@IMAGE@'
@@ -805,6 +841,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -857,20 +905,20 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - rolling-restart
-          - cluster={{inputs.parameters.cluster}}
-          - method={{inputs.parameters.method}}
-          - since={{inputs.parameters.since}}
-          - member-timeout-seconds={{inputs.parameters.member-timeout-seconds}}
-          - measure={{inputs.parameters.measure}}
-          - app-url={{inputs.parameters.app-url}}
-          - app-verify-tls={{inputs.parameters.app-verify-tls}}
-          - allow-outage={{inputs.parameters.allow-outage}}
-          - dry-run={{inputs.parameters.dry-run}}
-          - transaction-seconds={{inputs.parameters.transaction-seconds}}
-          - accept={{inputs.parameters.accept}}
-          - max-pause-seconds={{inputs.parameters.max-pause-seconds}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - method={{=replace(inputs.parameters['method'], '$', '$' + '$')}}
+          - since={{=replace(inputs.parameters['since'], '$', '$' + '$')}}
+          - member-timeout-seconds={{=replace(inputs.parameters['member-timeout-seconds'], '$', '$' + '$')}}
+          - measure={{=replace(inputs.parameters['measure'], '$', '$' + '$')}}
+          - app-url={{=replace(inputs.parameters['app-url'], '$', '$' + '$')}}
+          - app-verify-tls={{=replace(inputs.parameters['app-verify-tls'], '$', '$' + '$')}}
+          - allow-outage={{=replace(inputs.parameters['allow-outage'], '$', '$' + '$')}}
+          - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - transaction-seconds={{=replace(inputs.parameters['transaction-seconds'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
+          - max-pause-seconds={{=replace(inputs.parameters['max-pause-seconds'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -885,6 +933,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: '@IMAGE@'
         resources:
           limits:

@@ -200,21 +200,21 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
-          - "--from-bucket={{inputs.parameters.from-bucket}}"
-          - "--from-namespace={{inputs.parameters.from-namespace}}"
-          - "--backup={{inputs.parameters.backup}}"
-          - "--mode={{inputs.parameters.mode}}"
-          - "--servers={{inputs.parameters.servers}}"
-          - "--queries={{inputs.parameters.queries}}"
-          - "--query-seconds={{inputs.parameters.query-seconds}}"
-          - "--max-rto={{inputs.parameters.max-rto}}"
-          - "--max-age={{inputs.parameters.max-age}}"
-          - "--parallel={{inputs.parameters.parallel}}"
-          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
-          - "--compare={{inputs.parameters.compare}}"
-          - "--compare-server={{inputs.parameters.compare-server}}"
-          - "--rate-limit={{inputs.parameters.rate-limit}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
+          - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--mode={{=replace(inputs.parameters['mode'], '$', '$' + '$')}}"
+          - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
+          - "--queries={{=replace(inputs.parameters['queries'], '$', '$' + '$')}}"
+          - "--query-seconds={{=replace(inputs.parameters['query-seconds'], '$', '$' + '$')}}"
+          - "--max-rto={{=replace(inputs.parameters['max-rto'], '$', '$' + '$')}}"
+          - "--max-age={{=replace(inputs.parameters['max-age'], '$', '$' + '$')}}"
+          - "--parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}"
+          - "--timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}"
+          - "--compare={{=replace(inputs.parameters['compare'], '$', '$' + '$')}}"
+          - "--compare-server={{=replace(inputs.parameters['compare-server'], '$', '$' + '$')}}"
+          - "--rate-limit={{=replace(inputs.parameters['rate-limit'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -230,6 +230,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -460,6 +472,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -650,6 +674,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_RUNBOOK
             value: verify-backup
         image: '@IMAGE@'
@@ -733,6 +769,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -945,6 +993,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -1147,6 +1207,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -1348,6 +1420,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -1456,7 +1540,7 @@ spec:
                 key: argo-ui-url
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_RUNBOOK
             value: verify-backup
         image: '@IMAGE@'
@@ -1588,6 +1672,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: S3_BUCKET
             valueFrom:
               secretKeyRef:
@@ -1696,7 +1792,7 @@ spec:
                 key: argo-ui-url
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
-            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -1804,7 +1900,7 @@ spec:
       automountServiceAccountToken: true
       container:
         args:
-          - "--cluster={{inputs.parameters.cluster}}"
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -1821,6 +1917,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: '@IMAGE@'
         resources:
           limits:
@@ -1998,6 +2106,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
@@ -2050,23 +2170,23 @@ spec:
         args:
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
-          - "--key={{node.name}}"
+          - "--key={{=replace(node['name'], '$', '$' + '$')}}"
           - verify-backup
-          - cluster={{inputs.parameters.cluster}}
-          - backup={{inputs.parameters.backup}}
-          - mode={{inputs.parameters.mode}}
-          - servers={{inputs.parameters.servers}}
-          - queries={{inputs.parameters.queries}}
-          - query-seconds={{inputs.parameters.query-seconds}}
-          - max-rto={{inputs.parameters.max-rto}}
-          - max-age={{inputs.parameters.max-age}}
-          - parallel={{inputs.parameters.parallel}}
-          - timeout-seconds={{inputs.parameters.timeout-seconds}}
-          - compare={{inputs.parameters.compare}}
-          - compare-server={{inputs.parameters.compare-server}}
-          - rate-limit={{inputs.parameters.rate-limit}}
-          - from-bucket={{inputs.parameters.from-bucket}}
-          - from-namespace={{inputs.parameters.from-namespace}}
+          - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
+          - backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}
+          - mode={{=replace(inputs.parameters['mode'], '$', '$' + '$')}}
+          - servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}
+          - queries={{=replace(inputs.parameters['queries'], '$', '$' + '$')}}
+          - query-seconds={{=replace(inputs.parameters['query-seconds'], '$', '$' + '$')}}
+          - max-rto={{=replace(inputs.parameters['max-rto'], '$', '$' + '$')}}
+          - max-age={{=replace(inputs.parameters['max-age'], '$', '$' + '$')}}
+          - parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}
+          - timeout-seconds={{=replace(inputs.parameters['timeout-seconds'], '$', '$' + '$')}}
+          - compare={{=replace(inputs.parameters['compare'], '$', '$' + '$')}}
+          - compare-server={{=replace(inputs.parameters['compare-server'], '$', '$' + '$')}}
+          - rate-limit={{=replace(inputs.parameters['rate-limit'], '$', '$' + '$')}}
+          - from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}
+          - from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -2081,6 +2201,18 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
         image: '@IMAGE@'
         resources:
           limits:

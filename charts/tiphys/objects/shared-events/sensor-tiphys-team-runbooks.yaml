@@ -183,7 +183,7 @@ spec:
             if not rule.alphabet then
             if #value > 1024 then return "is longer than 1024 characters" end
             if value:find("{{", 1, true) then return "contains '{{', which Argo would expand" end
-            if value:find("%c") then return "contains a control character" end
+            if value:gsub("[\t\n\r]", ""):find("%c") then return "contains a control character" end
             return nil
             end
             local problem = #value <= 60 and check_form(rule, value)
