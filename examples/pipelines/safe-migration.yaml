@@ -79,8 +79,9 @@ spec:
         env:
           - name: ROUTER
             value: $({{=upper(replace(inputs.parameters.cluster, '-', '_'))}}_SERVICE_HOST)
+          # Kubernetes expands variables in a value unless its dollar signs are doubled.
           - name: SQL
-            value: "{{workflow.parameters.sql}}"
+            value: "{{=replace(workflow.parameters.sql, '$', '$' + '$')}}"
           - name: user
             valueFrom:
               secretKeyRef: {name: "{{workflow.parameters.secret}}", key: user}

@@ -95,7 +95,8 @@ with WorkflowTemplate(
         command=["python", "-c", MIGRATE],
         env=[
             Env(name="ROUTER", value=ROUTER),
-            Env(name="SQL", value="{{workflow.parameters.sql}}"),
+            # Kubernetes expands variables in a value unless its dollar signs are doubled.
+            Env(name="SQL", value="{{=replace(workflow.parameters.sql, '$', '$' + '$')}}"),
             *(SecretEnv(name=key, secret_name="{{workflow.parameters.secret}}", secret_key=key) for key in LOGIN),
         ],
         **RESTRICTED,
