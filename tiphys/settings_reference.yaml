@@ -311,6 +311,9 @@
   keys:
     TIPHYS_ARGO_UI_URL: The setting `argo-ui-url`, for the links in reports.
     TIPHYS_WORKFLOW: The name of the run.
+    TIPHYS_POD_NAME: The name of the step's pod.
+    TIPHYS_POD_NAMESPACE: The namespace of the step's pod.
+    TIPHYS_POD_UID: The UID of the step's pod. The step exits if that pod no longer exists.
     TIPHYS_WORKFLOW_STATUS: The run's result, for its notification.
     TIPHYS_TEMPLATE_VERSION: The version that rendered the template. An older step image refuses to run.
     TIPHYS_OPTIONAL_REPORTS: The step leaves out its reports if the bucket cannot store them.

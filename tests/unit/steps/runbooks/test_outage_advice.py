@@ -43,6 +43,12 @@ def exited(code: int, ran: float = 1, reason: str = "Error") -> Pod:
     return {"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": ended}}
 
 
+def marked_by_kubelet(found: Pod) -> Pod:
+    [ready] = [each for each in found["status"]["conditions"] if each["type"] == "Ready"]
+    ready["reason"] = "ReadinessGatesNotReady"
+    return found
+
+
 def deleted(seconds: float) -> Pod:
     found = pod(2, {"state": {"terminated": {"exitCode": 0}}})
     found["metadata"] |= {"deletionTimestamp": ago(seconds), "finalizers": ["kopf.zalando.org/KopfFinalizerMarker"]}
@@ -77,7 +83,8 @@ READY = [pod(0), pod(1), pod(2)]
         (UNSCHEDULABLE, "demo-2 cannot be scheduled"),
         (pod(2, Ready="False"), "demo-2 is on the node node2, which is unreachable"),
         (pod(2), "demo-2 is running but does not respond"),
-        (pod(2, Ready="False", Gate="False"), "demo-2 is running but does not respond"),
+        (marked_by_kubelet(pod(2, Ready="False", Gate="False")), "demo-2 is running but does not respond"),
+        (pod(2, Ready="False", Gate="False"), "demo-2 is on the node node2, which is unreachable"),
         (pod(2, {}, since=600), "demo-2 has not finished starting after 10 minutes"),
         (deleted(90), "demo-2 is stuck in Terminating"),
         (None, "the pod demo-2 does not exist"),
