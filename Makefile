@@ -85,6 +85,7 @@ e2e: setup ## Run the runbooks on a cluster with Argo and the operator: make e2e
 		--step-image '$(call given,STEP_IMAGE)' --versions '$(call given,VERSIONS,9.7.4)' \
 		--storage-class '$(call given,STORAGE_CLASS)' --drain '$(call given,DRAIN,no)' \
 		--bucket '$(call given,BUCKET)' --s3-endpoint '$(call given,S3_ENDPOINT)' --s3-region '$(call given,S3_REGION)' \
+		--lose-node '$(call given,LOSE_NODE)' --return-node '$(call given,RETURN_NODE)' --events '$(call given,EVENTS,yes)' \
 		--wordpress-image '$(call given,WORDPRESS_IMAGE)' --previous '$(call given,PREVIOUS)' -- $(ARGS)
 
 e2e-parts: setup ## Test evictions and the installer on a cluster, and drain a node: make e2e-parts KUBECONFIG=...

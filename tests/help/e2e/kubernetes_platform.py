@@ -69,7 +69,8 @@ class KubernetesPlatform(Platform):
         """Install Tiphys, or upgrade it to the version of `program`."""
         options = self.options
         values = {"eventBus": {"persistence": {"storageClass": options.storage_class}}}
-        words = ["--node-permissions" if options.may_drain else "--no-node-permissions", "--events", "--timeout=600"]
+        words = ["--node-permissions" if options.may_drain else "--no-node-permissions", "--timeout=600"]
+        words += ["--events" if options.has_events else "--no-events"]
         words += [f"--namespace={self.namespace}", f"--step-image={options.step_image}", "--values=-"]
         if options.bucket:
             words += [f"--s3-bucket={options.bucket}", f"--s3-endpoint={options.s3_endpoint}"]

@@ -21,6 +21,9 @@ class Options:
     previous: str = ""
     may_drain: bool = True
     results: Path | None = None
+    lose_node: str = ""
+    return_node: str = ""
+    has_events: bool = True
 
 
 OPTIONS = pytest.StashKey[Options]()

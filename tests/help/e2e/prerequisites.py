@@ -15,9 +15,13 @@ def connect(options):
     return Kube(Cluster(address(options.kubeconfig, NAMESPACE_PREFIX)), NAMESPACE_PREFIX)
 
 
+def components(options):
+    return [part for part in upstream.ALL if options.has_events or part is not upstream.EVENTS]
+
+
 def missing(kube, options):
     """Yield a finding for each prerequisite that is not met."""
-    for part in upstream.ALL:
+    for part in components(options):
         kinds = check_cluster.kinds(kube, part)
         controllers = check_controllers.find_controllers(kube, part)
         finding = check_controllers.check(kube, part, controllers)
@@ -44,9 +48,9 @@ def find_storage_class(kube, name):
     return None
 
 
-def component_versions(kube):
+def component_versions(kube, options):
     versions = {"Kubernetes": kube.call("GET", "/version")["gitVersion"]}
-    for part in upstream.ALL:
+    for part in components(options):
         _, container = check_controllers.find_controllers(kube, part).workloads[0]
         versions[part.name] = container["image"].rpartition("/")[2].partition(":")[2]
     return versions

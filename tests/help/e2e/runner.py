@@ -16,7 +16,10 @@ from tests.help.e2e.options import OPTIONS, Options
 from tests.help.programs.needed_programs import install
 from tiphys.errors import ToolError
 
-TIERS = {"main": "tests/scenarios/e2e/test_life.py", "full": "tests/scenarios/e2e"}
+TIERS = {
+    "main": ["tests/scenarios/e2e/test_life.py", "tests/scenarios/e2e/test_lost_node.py"],
+    "full": ["tests/scenarios/e2e"],
+}
 
 
 class Recorder:
@@ -26,6 +29,7 @@ class Recorder:
         self.options = options
         self.outcomes = {}
         self.seconds = Counter()
+        self.figures = {}
 
     def pytest_configure(self, config):
         config.stash[OPTIONS] = self.options
@@ -33,6 +37,7 @@ class Recorder:
     def pytest_runtest_logreport(self, report):
         name = report.head_line.removeprefix("test_").replace("_", " ").replace("[", " [")
         self.seconds[name] += report.duration
+        self.figures |= {(name, event): seconds for event, seconds in report.user_properties}
         if report.failed:
             self.outcomes[name] = "**failed**"
             print(f"\n{report.longreprtext[-3000:]}")  # pytest would show it only at the end of the run.
@@ -48,6 +53,9 @@ class Recorder:
         lines += [f"| {component} | {number} |" for component, number in versions.items()]
         lines += ["", "| test | result | seconds |", "| --- | --- | --- |"]
         lines += [f"| {name} | {outcome} | {self.seconds[name]:.0f} |" for name, outcome in self.outcomes.items()]
+        if self.figures:
+            lines += ["", "| test | event | seconds after the node was cut off |", "| --- | --- | --- |"]
+            lines += [f"| {name} | {event} | {seconds} |" for (name, event), seconds in self.figures.items()]
         return "\n".join(lines)
 
 
@@ -70,7 +78,11 @@ def checked_versions(options):
     if findings := list(prerequisites.missing(kube, options)):
         lines = [line for finding in findings for line in finding.lines(80)]
         raise ToolError("\n".join(["Nothing was installed, because a prerequisite is missing.", *lines]))
-    return {"Tiphys": version("tiphys"), **prerequisites.component_versions(kube), "MySQL": ", ".join(options.versions)}
+    return {
+        "Tiphys": version("tiphys"),
+        **prerequisites.component_versions(kube, options),
+        "MySQL": ", ".join(options.versions),
+    }
 
 
 @click.command()
@@ -85,6 +97,9 @@ def checked_versions(options):
 @click.option("--wordpress-image", default="")
 @click.option("--previous", default="")
 @click.option("--drain", "may_drain", type=bool, default=False)
+@click.option("--lose-node", default="")
+@click.option("--return-node", default="")
+@click.option("--events", "has_events", type=bool, default=True)
 @click.argument("pytest_options", nargs=-1)
 def main(tier, pytest_options, kubeconfig, **values):
     started = time.monotonic()
@@ -95,7 +110,7 @@ def main(tier, pytest_options, kubeconfig, **values):
         sys.exit(code)
     folder.mkdir(parents=True)
     recorder = Recorder(options)
-    words = ["--verbose", "--capture=no", "--tb=short", f"--junitxml={folder / 'junit.xml'}", TIERS[tier]]
+    words = ["--verbose", "--capture=no", "--tb=short", f"--junitxml={folder / 'junit.xml'}", *TIERS[tier]]
     code = pytest.main(["--all-tiers", *words, *pytest_options], plugins=[recorder])
     text = f"{recorder.tables(versions)}\n\nThe {tier} tier took {(time.monotonic() - started) / 60:.0f} minutes.\n"
     (folder / "results.md").write_text(text)
