@@ -341,6 +341,7 @@
   keys:
     local.tiphys.dev/operator-version: The version of Oracle's operator that the stand-in imitates, such as `"9.1"`.
     local.tiphys.dev/no-supervisor: Simulates an image in which mysqld cannot restart itself after a clone.
+    local.tiphys.dev/lost-at: An annotation of a Node that simulates its loss at the given time.
     tiphys.dev/bootstrap: The server that is about to bootstrap the group.
     tiphys.dev/rebooted-at: The time at which the group was last bootstrapped.
     tiphys.dev/created-with: The MySQL and Router versions that were last applied to the pod templates.

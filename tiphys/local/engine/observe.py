@@ -7,6 +7,7 @@ from contextlib import suppress
 from datetime import timedelta
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import has_condition
 from steps.core.timestamps import require_time
 from tiphys.local.engine.execute import fill_supplied, workflow_deadline
 from tiphys.local.engine.model import OUTPUTS, PodView, SpecError, fulfilled, text_of
@@ -167,7 +168,9 @@ def _enforce_limits(run: Run, node: Object, view: PodView) -> None:
         run.wake_at(deadline)
     seconds = (view.pod.get("spec") or {}).get("activeDeadlineSeconds")
     started = (view.pod.get("status") or {}).get("startTime")
-    if seconds is not None and started:
+    # Argo leaves a pod's own deadline to the kubelet, so it has no effect on a lost node.
+    is_lost = has_condition(view.pod, "ContainersReady") and not has_condition(view.pod, "Ready")
+    if seconds is not None and started and not is_lost:
         end = require_time(started) + timedelta(seconds=int(seconds)) + DEADLINE_MARGIN
         if run.now >= end:
             run.stop.append(name)

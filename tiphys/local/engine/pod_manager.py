@@ -8,6 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import has_condition
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists, ApiError, NotFound, Unreachable
 from tiphys.local.api.informer import Informer, Key
@@ -142,7 +143,16 @@ class PodManager:
             for node, view in views.items()
             if view.collected is not None and node in nodes and fulfilled(nodes[node])
         ]
+        finished += [view.pod for view in views.values() if await self._is_abandoned(view)]
         await asyncio.gather(*(self._release(pod) for pod in finished))
+
+    async def _is_abandoned(self, view: PodView) -> bool:
+        """Return whether a deleted pod is on a lost node. By default, Argo has no finalizer that would keep it."""
+        if view.finished or not view.deleted:
+            return False
+        with suppress(NotFound):
+            return not has_condition(await self.kube.get("nodes", view.pod["spec"]["nodeName"]), "Ready")
+        return True
 
     async def _release(self, pod: Object) -> None:
         meta = pod["metadata"]
@@ -175,7 +185,7 @@ class PodManager:
             if not pod["metadata"].get("deletionTimestamp"):
                 with suppress(NotFound):
                     await self.kube.delete("pods", pod["metadata"]["name"], key[0])
-        finished = [pod for pod in pods if PodView(pod).finished]
+        finished = [pod for pod in pods if PodView(pod).finished or await self._is_abandoned(PodView(pod))]
         await asyncio.gather(*(self._release(pod) for pod in finished))
         return len(finished) == len(pods)
 

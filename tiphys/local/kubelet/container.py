@@ -135,6 +135,8 @@ class Container:
 
     def detach(self) -> None:
         """Stop tracking the container and leave its process running."""
+        for task in filter(None, (self._probes, self._killer)):
+            task.cancel()
         if self._process:
             self._process.detach()
 

@@ -9,16 +9,19 @@ from pathlib import Path
 from typing import Any
 
 from tiphys.local.api.client import Kube
-from tiphys.local.api.informer import Informer
+from tiphys.local.api.informer import Informer, Key, WorkQueue, key_of, reconcile_loop
+from tiphys.local.kubelet import node_loss
 from tiphys.local.kubelet.addresses import Addresses
 from tiphys.local.kubelet.nodes import keep_registered, node_names
 from tiphys.local.kubelet.pod import PodWorker
 from tiphys.local.kubelet.policies import NetworkPolicies
 from tiphys.local.kubelet.processes import kill_marked
-from tiphys.local.kubelet.records import ContainerRecord
 from tiphys.local.process.settings import Settings
 
 log = logging.getLogger(__name__)
+
+_CATCH_UP_SECONDS = 5.0
+"""Time for which the processes of a node that has returned run before its kubelet acts."""
 
 
 class Kubelet:
@@ -29,6 +32,9 @@ class Kubelet:
         self._addresses = Addresses(settings)
         self._nodes = set(node_names(settings))
         self._pods = Informer(kube, "pods")
+        self._node_cache = Informer(kube, "nodes")
+        self._silent = set(node_loss.frozen_pods(settings.home).values())
+        self._frozen: set[str] = set()
         self._workers: dict[str, PodWorker] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._ended: dict[str, asyncio.Event] = {}
@@ -38,24 +44,70 @@ class Kubelet:
     async def run(self) -> None:
         """Run the kubelet until cancelled. The pods' processes keep running after it exits."""
         self._pods.on_change(self._on_pod_change)
+        changed_nodes = WorkQueue()
+        self._node_cache.on_change(lambda _, node: changed_nodes.add(key_of(node)))
         background = [
+            asyncio.create_task(self._node_cache.run()),
             asyncio.create_task(self._pods.run()),
-            asyncio.create_task(keep_registered(self._kube, self._settings)),
+            asyncio.create_task(keep_registered(self._kube, self._settings, self._silent)),
             asyncio.create_task(NetworkPolicies(self._kube, self._settings, self._pods, self._nodes).run()),
         ]
         try:
             await self._pods.synced()
+            await self._node_cache.synced()
+            self._silent.update(key[1] for key, node in self._node_cache.objects.items() if node_loss.lost_at(node))
             await self._remove_leftovers()
             self._started = True
             # Handle existing pods first, so that they reclaim their IP addresses before any are allocated to new pods.
             for pod in sorted(self._pods.objects.values(), key=self._is_new):
                 self._on_pod_change("ADDED", pod)
+            background.append(asyncio.create_task(reconcile_loop(changed_nodes, self._follow_loss)))
             log.info("kubelet-started", extra={"nodes": len(self._nodes), "pods": len(self._workers)})
             await asyncio.gather(*background)
         finally:
             for task in [*background, *self._tasks.values()]:
                 task.cancel()
             await asyncio.gather(*background, *self._tasks.values(), return_exceptions=True)
+
+    async def _follow_loss(self, key: Key) -> float | None:
+        name = key[1]
+        node = self._node_cache.objects.get(key)
+        if node and (since := node_loss.lost_at(node)):
+            if name not in self._frozen:
+                await self._lose(name)
+            await node_loss.mark_lost(self._kube, node, self._pods_on(name), since)
+            return 1.0
+        if node and name in self._silent:
+            await node_loss.set_taints(self._kube, node, ())
+            await self._bring_back(name)
+        return None
+
+    async def _lose(self, node: str) -> None:
+        """Leave a node's pods as an exiting kubelet does, and freeze them."""
+        self._silent.add(node)
+        await asyncio.sleep(0)  # A task that is cancelled before its start would not remove its worker.
+        uids = [pod["metadata"]["uid"] for pod in self._pods_on(node)]
+        while cancelled := [task for uid, task in self._tasks.items() if uid in uids and task.cancel()]:
+            await asyncio.wait(cancelled, timeout=1.0)
+        for uid in uids:
+            await asyncio.to_thread(node_loss.freeze, self._settings.pod_folder(uid), node)
+        self._frozen.add(node)
+
+    async def _bring_back(self, node: str) -> None:
+        self._frozen.discard(node)
+        folders = [folder for folder, host in node_loss.frozen_pods(self._settings.home).items() if host == node]
+        for folder in folders:
+            await asyncio.to_thread(node_loss.thaw, folder)
+        await asyncio.sleep(_CATCH_UP_SECONDS)
+        for folder in folders:
+            (folder / node_loss.FROZEN).unlink()
+        await self._remove_leftovers()
+        self._silent.discard(node)
+        for pod in sorted(self._pods_on(node), key=self._is_new):
+            self._on_pod_change("ADDED", pod)
+
+    def _pods_on(self, node: str) -> list[dict[str, Any]]:
+        return [pod for pod in self._pods.objects.values() if pod["spec"].get("nodeName") == node]
 
     def _on_pod_change(self, change: str, pod: dict[str, Any]) -> None:
         if not self._started:
@@ -67,7 +119,7 @@ class Kubelet:
                 worker.removed()
         elif worker:
             worker.update(pod)
-        elif pod["spec"].get("nodeName") in self._nodes:
+        elif pod["spec"].get("nodeName") in self._nodes - self._silent:
             self._start_worker(pod)
 
     def _is_new(self, pod: dict[str, Any]) -> bool:
@@ -101,6 +153,7 @@ class Kubelet:
         """Kill the processes and remove the directories of pods that were deleted while the kubelet was down."""
         folder = self._settings.home / "pods"
         uids = {pod["metadata"]["uid"] for pod in self._pods.objects.values()}
+        uids.update(self._workers, (frozen.name for frozen in node_loss.frozen_pods(self._settings.home)))
         for pod_folder in folder.iterdir() if folder.exists() else ():
             if pod_folder.is_dir() and pod_folder.name not in uids:
                 await asyncio.to_thread(_remove, pod_folder)
@@ -108,8 +161,6 @@ class Kubelet:
 
 
 def _remove(folder: Path) -> None:
-    for record in folder.glob("*.run.json"):
-        container_id = ContainerRecord.load(record.with_name(record.name.removesuffix(".run.json"))).container_id
-        while container_id and kill_marked({container_id}):
-            pass
+    while kill_marked(node_loss.container_ids(folder)):
+        pass
     shutil.rmtree(folder, ignore_errors=True)

@@ -8,6 +8,7 @@ import os
 import platform
 import time
 import uuid
+from collections.abc import Container
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
@@ -97,16 +98,18 @@ def _identity(settings: Settings, number: int) -> uuid.UUID:
     return uuid.uuid5(uuid.NAMESPACE_OID, f"{settings.home}/node-{number}")
 
 
-async def keep_registered(kube: Kube, settings: Settings) -> None:
-    """Register the nodes and refresh their status until cancelled. Existing nodes are never removed."""
+async def keep_registered(kube: Kube, settings: Settings, silent: Container[str] = ()) -> None:
+    """Register the nodes, and refresh the status of all but the `silent` ones until cancelled. None is ever removed."""
     since: dict[int, str] = {}
     while True:
-        for number in range(1, settings.nodes + 1):
+        reporting = [number for number, name in enumerate(node_names(settings), 1) if name not in silent]
+        since = {number: ready_at for number, ready_at in since.items() if number in reporting}
+        for number in reporting:
             try:
                 await _renew(kube, settings, number, since)
             except ApiError as error:
                 log.info("node-update-failed", extra={"node": f"node-{number}", "error": str(error)})
-        await asyncio.sleep(HEARTBEAT_SECONDS if len(since) == settings.nodes else 0.2)
+        await asyncio.sleep(HEARTBEAT_SECONDS if len(since) == len(reporting) else 0.2)
 
 
 async def _renew(kube: Kube, settings: Settings, number: int, ready_since: dict[int, str]) -> None:

@@ -13,6 +13,7 @@ from pathlib import Path
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
 from tiphys.local.api.objects import is_ready
+from tiphys.local.kubelet.node_loss import lost_at
 from tiphys.local.platform.addresses import Socket, is_connected, listens, sockets
 from tiphys.local.platform.record import PartState, Record
 from tiphys.local.process.settings import NAMESPACE, Settings
@@ -94,7 +95,7 @@ async def _node_readiness(settings: Settings, kube: Kube) -> Readiness:
     except ApiError:
         return Readiness("starting")
     ready = sum(map(is_ready, nodes))
-    enough = ready >= settings.nodes
+    enough = sum(bool(is_ready(node) or lost_at(node)) for node in nodes) >= settings.nodes
     return Readiness("ready" if enough else "starting", f"{ready} of {settings.nodes} nodes Ready")
 
 

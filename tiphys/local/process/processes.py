@@ -177,4 +177,5 @@ def end(find: Callable[[], list[Process]], grace: float, kill: float = 5.0) -> l
                 if number is signal.SIGKILL or (process.pid, process.ticks) not in terminated:
                     terminated.add((process.pid, process.ticks))
                     send(process, number)
+                    send(process, signal.SIGCONT)  # A frozen process cannot handle SIGTERM.
     return find()
