@@ -8,12 +8,12 @@ from tests.help.scenarios.schedules import postponed
 
 
 @contextmanager
-def local_platform(*, with_schedules=False):
+def local_platform(*, with_schedules=False, nodes=3):
     """Start a platform in a temporary directory, and fail if it leaves a process behind.
 
     To save CPU, the CronWorkflows are postponed by default. Use `run_schedule` to run one.
     """
-    running = start()
+    running = start(nodes)
     try:
         with nullcontext() if with_schedules else postponed(running.kube), guarding_all_clusters(running.kube):
             yield running

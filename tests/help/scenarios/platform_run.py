@@ -245,13 +245,13 @@ def older_version() -> str:
     return ".".join([*find().version.split(".")[:2], "1"])
 
 
-def start() -> Platform:
+def start(nodes: int = 3) -> Platform:
     """Start a platform on a free network and a free webhook port."""
     home = new_platform_folder() / "home"
     platform = Platform(home, free_network(), free_port())
     try:
         options = (f"--network={platform.network}", f"--webhook-port={platform.webhook_port}")
-        result = platform.tiphys("up", *options, "--pre-stop-seconds=1")
+        result = platform.tiphys("up", *options, f"--nodes={nodes}", "--pre-stop-seconds=1")
         if result.returncode:
             logs = "".join(f"\n{path.name}:\n{path.read_text()[-1500:]}" for path in sorted(home.glob("logs/*.log")))
             raise AssertionError(f"tiphys up failed:\n{result.stdout}\n{result.stderr}\n{logs}")

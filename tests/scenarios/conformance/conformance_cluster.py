@@ -18,6 +18,7 @@ from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, 
 from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError
 from steps.core.polling import poll
+from steps.core.runbook import declarations
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.help.mysql.server_state import SYSTEM_SCHEMAS, SYSTEM_USERS, quote
 from tests.help.scenarios.cluster_health import wait_until_healthy
@@ -25,6 +26,7 @@ from tests.help.scenarios.platform_run import FINAL_PHASES, UNSYNCED, older_vers
 from tests.help.scenarios.run_steps import phase
 from tests.help.scenarios.shop_writers import Shop
 from tiphys.local.innodbcluster.names import ANNOTATION_OPERATOR
+from tiphys.local.kubelet.node_loss import FROZEN
 from tiphys.local.process.launch import main_process
 
 STORAGE_CLASS = "conformance"
@@ -163,7 +165,7 @@ class Subject:
         wait_for(has_ended, f"{run} to end", RUN_SECONDS)
         return self.platform.ended(run)
 
-    def kill_after_first_change(self, runbook, parameters, *, stop=False, lock_is_enough=False):
+    def kill_after_first_change(self, runbook, parameters, *, stop=False, lock_is_enough=False, lose=None):
         """Start a run, and kill its step once it has changed something. Return the run, and whether it was hit.
 
         The step is paused with SIGSTOP while the cluster is read, and runs only briefly between two readings, so it
@@ -172,11 +174,14 @@ class Subject:
         Args:
             stop: Also stop the run, so that the exit handler follows instead of a retry.
             lock_is_enough: Kill the step as soon as it holds the cluster lock.
+            lose: Is called with the step's pod instead of the kill.
         """
         with ExitStack() as stack:
             connections = self.connect_all(stack)
 
             def read():
+                if not declarations()[runbook].needs_approval:  # It changes only the bucket.
+                    return {"bucket": self.bucket.keys("backups/")}
                 with suppress(mysql.connector.Error):  # A server that no longer responds is a change too.
                     return self._read(connections, CHANGED_FIRST, lambda server: query(server, WRITES))
 
@@ -188,13 +193,19 @@ class Subject:
                     with self._paused(pod["metadata"]["uid"]) as pid:
                         is_locked = self.lock()
                         if pid and (is_locked if lock_is_enough else read() != before):
-                            if stop:
-                                self.kube.patch("workflows", run, {"spec": {"shutdown": "Stop"}})
-                            os.kill(pid, signal.SIGKILL)
+                            if lose:
+                                lose(pod)
+                            else:
+                                self._kill(run, pid, stop)
                             return run, True
                 if phase(self.platform, run) in FINAL_PHASES:
                     break
         return run, False
+
+    def _kill(self, run, pid, stop):
+        if stop:
+            self.kube.patch("workflows", run, {"spec": {"shutdown": "Stop"}})
+        os.kill(pid, signal.SIGKILL)
 
     @contextmanager
     def _paused(self, uid):
@@ -205,7 +216,8 @@ class Subject:
             log = (self.platform.home / "pods" / uid / "main.log").read_text() if pid else ""
             yield pid if "step-started" in log and not re.search("step-(finished|failed)", log) else None
         finally:
-            _send(pid, signal.SIGCONT)
+            if not (self.platform.home / "pods" / uid / FROZEN).exists():
+                _send(pid, signal.SIGCONT)
 
 
 def _send(pid, number):

@@ -4,9 +4,12 @@ from contextlib import ExitStack
 
 import pytest
 
+from steps.core.runbook import declarations
 from tests.help.scenarios.platform_run import older_version
 from tests.help.scenarios.schedules import postponed
+from tests.scenarios.conformance.conformance_case import CHANGES, Case
 from tests.scenarios.conformance.conformance_cluster import STORAGE_CLASS, Subject
+from tests.scenarios.conformance.conformance_situations import SITUATIONS, Situation
 from tiphys.clients.s3 import bucket_of
 
 
@@ -45,3 +48,13 @@ def subject(request, platform, bucket, reusable):
     is_standard = (resource.server_count, resource.version) == (3, older_version())
     if request.session.testsfailed > failures or not (is_standard and subject.is_reusable):
         reusable.pop().delete()
+
+
+@pytest.fixture
+def case(subject, runbook):
+    with ExitStack() as cleanup:
+        situation = SITUATIONS[runbook](subject, cleanup) if runbook in SITUATIONS else Situation()
+        case = Case(situation.subject or subject, declarations()[runbook], situation)
+        yield case
+    # Without a situation, only a new cluster gives the runbook something to do again.
+    subject.is_reusable = runbook in SITUATIONS or not case.changed(case.before, subject.state(), CHANGES)
