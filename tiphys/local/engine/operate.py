@@ -7,8 +7,7 @@ Intentional differences from Argo:
 
 - Values are substituted only once (see :mod:`tiphys.local.engine.substitute`).
 - The exit handler starts, and the workflow completes, only after all of the workflow's pods have finished.
-- The only lifecycle hooks besides `exit` are `notify` and `auto-repair`. Their expressions are evaluated only after the
-  entrypoint has ended.
+- The only lifecycle hooks besides `exit` are `notify`, `auto-repair` and `lost-steps`.
 - A workflow that is terminated while it waits for a lock fails immediately.
 """
 

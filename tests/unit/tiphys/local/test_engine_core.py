@@ -435,6 +435,14 @@ def test_template_deadline_is_set_on_its_pod() -> None:
     assert play(spec).pods["wf"].pod["spec"]["activeDeadlineSeconds"] == 90
 
 
+@pytest.mark.parametrize(("ready", "phase"), [("True", "Failed"), ("False", "Running")])
+def test_template_deadline_has_no_effect_on_a_lost_node(ready: str, phase: str) -> None:
+    run = play("  entrypoint: a\n  templates: [{name: a, timeout: 2m, container: {image: i}}]\n", ends(wf=None))
+    conditions = [{"type": "ContainersReady", "status": "True"}, {"type": "Ready", "status": ready}]
+    run.pods["wf"].pod["status"] |= {"startTime": run.status["startedAt"], "conditions": conditions}
+    assert run.wait(200).phase == phase
+
+
 def test_parallelism_bounds_the_pods() -> None:
     steps = "\n".join(f"      - {{name: s{n}, template: leaf}}" for n in range(5)).replace("      -", "    - -", 1)
     spec = f"  entrypoint: main\n  parallelism: 2\n  templates:\n  - {{name: leaf, container: {LEAF}}}\n"
