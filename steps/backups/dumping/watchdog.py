@@ -12,7 +12,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import NamedTuple
 
-from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Connection, Credentials, kill_session, query, session
+from steps.clients.mysql.connection import Connection, Credentials, kill_session, query, session
+from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
 from steps.cluster.state.operator.accounts import is_internal
 from steps.cluster.state.primary import is_primary_lost, is_switching_over
 from steps.core.errors import StepError, Temporary
@@ -24,17 +25,15 @@ CHECK_SECONDS = 0.5
 # An applier's wait is attributed to the snapshot if it has no lock request: in FLUSH TABLES, or if the Performance
 # Schema's instrument for metadata locks is disabled. A reader never blocks an applier's row changes, which then wait
 # for a client's LOCK TABLES.
-_WAITERS = f"""
-SELECT t.name RLIKE '^thread/sql/(replica|slave)_' AS applier, w.lock_type, t.processlist_user, a.attr_name
+_WAITERS = """
+SELECT t.name RLIKE '^thread/sql/(replica|slave)_' AS applier, w.lock_type, t.processlist_user, t.processlist_id
 FROM performance_schema.threads t
 LEFT JOIN performance_schema.metadata_locks w ON w.owner_thread_id = t.thread_id AND w.lock_status = 'PENDING'
-LEFT JOIN performance_schema.session_connect_attrs a
-  ON a.processlist_id = t.processlist_id AND a.attr_name = '{WORKFLOW_ATTRIBUTE}'
-WHERE t.processlist_id IN ({{waiting}}) AND (
+WHERE t.processlist_id IN ({waiting}) AND (
   w.lock_type IS NULL AND t.name RLIKE '^thread/sql/(replica|slave)_' OR EXISTS (
     SELECT 1 FROM performance_schema.metadata_locks h
     JOIN performance_schema.threads holder ON holder.thread_id = h.owner_thread_id
-    WHERE holder.processlist_id IN ({{holders}}) AND h.object_type = w.object_type
+    WHERE holder.processlist_id IN ({holders}) AND h.object_type = w.object_type
       AND h.object_schema <=> w.object_schema AND h.object_name <=> w.object_name
       AND NOT (h.lock_type = 'SHARED_READ' AND w.lock_type = 'SHARED_WRITE' AND t.name RLIKE '/(replica|slave)_')))
 """
@@ -69,9 +68,10 @@ def read_waiters(connection: Connection, holders: Collection[int]) -> list[Waite
     if not waiting or not holders:
         return []
     sql = _WAITERS.format(waiting=", ".join(map(str, waiting)), holders=", ".join(map(str, holders)))
+    runs = dict(query(connection, OWN_SESSIONS_SQL))
     return [
-        Waiter(bool(applier), bool(workflow) or is_internal(str(user)), lock_type == "EXCLUSIVE")
-        for applier, lock_type, user, workflow in query(connection, sql)
+        Waiter(bool(applier), bool(runs.get(session_id)) or is_internal(str(user)), lock_type == "EXCLUSIVE")
+        for applier, lock_type, user, session_id in query(connection, sql)
     ]
 
 

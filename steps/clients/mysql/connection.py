@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from steps.clients.mysql.reserved import wait_for_reserved
 from steps.clients.mysql.tls import NOT_VERIFIED, SETTING, Trust, is_required
 from steps.core.errors import Refused, StepError, Temporary
+from steps.core.own_pod import own_pod
 
 if TYPE_CHECKING:
     from steps.clients.mysql import driver
@@ -35,6 +36,11 @@ ROUTER_RW_PORT, ROUTER_RO_PORT = 6446, 6447
 
 WORKFLOW_ATTRIBUTE = "tiphys_workflow"
 """Connection attribute with the name of a step's workflow. A backup releases its locks for such a connection."""
+POD_ATTRIBUTE = "tiphys_pod"
+"""Connection attribute with the UID of a step's pod, a slash, and `Credentials.cluster_uid`.
+
+The cluster is last, so that a value which the server has truncated matches no cluster.
+"""
 
 _UNAVAILABLE = frozenset(
     {2002, 2003, 2006, 2013, 2055, 1053, 1040, 1203, 3100, 3101, 1290, 1205, 1213, 1317, 3024, 3572}
@@ -112,7 +118,7 @@ def connect(
         ssl_disabled=not tls,
         allow_local_infile=local_infile,
         charset="utf8mb4",
-        conn_attrs=_attributes(),
+        conn_attrs=_attributes(credentials),
         **timeouts,
     )
     connection = wait_for_reserved(attempt) if credentials.waits_if_full and not is_router else attempt()
@@ -125,10 +131,13 @@ def connect(
     return connection
 
 
-def _attributes() -> dict[str, str]:
-    """Return the connection attribute by which other runs recognize a step's session."""
+def _attributes(credentials: Credentials) -> dict[str, str]:
+    """Return the connection attributes by which other runs recognize a step's session."""
     if workflow := os.environ.get("TIPHYS_WORKFLOW"):
-        return {WORKFLOW_ATTRIBUTE: workflow[:63]}
+        attributes = {WORKFLOW_ATTRIBUTE: workflow[:63]}
+        if pod := own_pod():
+            attributes[POD_ATTRIBUTE] = f"{pod.uid}/{credentials.cluster_uid}"
+        return attributes
     is_run_by_hand = os.path.basename(sys.argv[0]) == "step"
     return {"program_name": "tiphys"} if is_run_by_hand else {}
 
@@ -263,6 +272,8 @@ class Credentials:
         eventual: Whether sessions use the consistency level EVENTUAL. At other levels, statements wait on a new primary
             that has a backlog, or fail on a member without a quorum.
         waits_if_full: Whether to wait briefly for the connection that a full server reserves for administrators.
+        cluster_uid: UID of the account's InnoDBCluster, if the step's pod is in the same namespace. It tells the other
+            steps of that cluster that they can see the pod, so they may end its sessions once it is gone.
     """
 
     user: str
@@ -270,3 +281,4 @@ class Credentials:
     trust: Trust | None = field(default=None, repr=False)
     eventual: bool = field(default=False, repr=False, compare=False)
     waits_if_full: bool = field(default=False, repr=False, compare=False)
+    cluster_uid: str = field(default="", repr=False, compare=False)

@@ -179,14 +179,12 @@ class Connection(MySQLConnection):
             ) from error
 
     def _add_default_conn_attrs(self) -> None:
-        """Add the driver's connection attributes, except for those that a DBA is least likely to need.
+        """Add only one of the driver's connection attributes: the host name, which is the name of a step's pod.
 
-        The driver writes the total length in one byte, so a login fails if it exceeds 250. Without these three, there
-        is room for the longest names of a pod and a workflow.
+        The driver writes the total length in one byte, so a login fails if it exceeds 250. With the longest names of a
+        pod and a workflow, a step's attributes take 243 bytes.
         """
-        super()._add_default_conn_attrs()
-        for name in ("_os", "_platform", "_client_license"):
-            self._conn_attrs.pop(name, None)
+        self._conn_attrs["_source_host"] = socket.gethostname()
 
     def _do_handshake(self) -> None:
         """Read the server's greeting, and refuse to continue without TLS if the certificate must be verified.

@@ -7,6 +7,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.tls import trust_for
 from steps.core.errors import StepError
+from steps.core.own_pod import own_pod
 
 
 def root_credentials(kube: Kube, cluster: Cluster) -> Credentials:
@@ -22,4 +23,11 @@ def root_credentials(kube: Kube, cluster: Cluster) -> Credentials:
             f"Secret {name} has no key rootPassword (its keys: {', '.join(sorted(values)) or 'none'}). An "
             "InnoDBCluster's Secret must contain rootUser, rootHost and rootPassword."
         )
-    return Credentials(values.get("rootUser", "root"), values["rootPassword"], trust_for(kube, cluster))
+    return credentials_for(kube, cluster, values.get("rootUser", "root"), values["rootPassword"])
+
+
+def credentials_for(kube: Kube, cluster: Cluster, user: str, password: str) -> Credentials:
+    """Return the credentials for one of a cluster's accounts."""
+    pod = own_pod()
+    is_same_namespace = pod is not None and pod.namespace == kube.namespace
+    return Credentials(user, password, trust_for(kube, cluster), cluster_uid=cluster.uid if is_same_namespace else "")

@@ -9,8 +9,8 @@ from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, refuses_statement, session
 from steps.clients.mysql.password_hash import hash_like, matches
 from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import credentials_for
 from steps.cluster.model.resource import Cluster
-from steps.cluster.model.tls import trust_for
 from steps.cluster.state.operator.accounts import pods_with_accounts
 from steps.cluster.state.primary import primary_session
 from steps.cluster.state.topology import Topology, read_views, server_addresses
@@ -45,7 +45,7 @@ class Servers:
         for account in (OPERATOR, ROOT):
             secret = read_secret(kube, cluster, account)
             for password in filter(None, (secret.password, secret.pending)):
-                self.login = Credentials(secret.user, password, trust_for(kube, cluster), eventual=True)
+                self.login = replace(credentials_for(kube, cluster, secret.user, password), eventual=True)
                 views = read_views(self.addresses(), self.login)[0]
                 # A server outside the group may still accept a password that the group has replaced.
                 if any(view.has_quorum for view in views.values()):

@@ -4,17 +4,34 @@ from __future__ import annotations
 
 from concurrent.futures import wait
 from contextlib import closing, contextmanager, suppress
+from dataclasses import replace
 from itertools import groupby
 
 import mysql.connector
 
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import POD_ATTRIBUTE, WORKFLOW_ATTRIBUTE, query, session
+from steps.core import own_pod
 from steps.core.threads import start_daemon
 from tests.help.application.connection import Connection
+from tests.help.mysql.group import ROOT
 from tests.help.waiting import eventually
 
 PASSWORD = "Only-for-tests-1"
 USERS = ("app", "mysqlrouter")
+AS_STEP = {"user": ROOT.user, "password": ROOT.password, "conn_attrs": {WORKFLOW_ATTRIBUTE: "backup-1"}}
+"""The arguments of `Sessions.hold` for a session of a step."""
+
+
+def assert_longest_attributes_arrive(address, port, monkeypatch):
+    monkeypatch.setattr("socket.gethostname", lambda: "p" * 64)
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "w" * 63)
+    for variable in own_pod.VARIABLES.values():
+        monkeypatch.setenv(variable, "u" * 36)
+    sql = "SELECT attr_name, attr_value FROM performance_schema.session_connect_attrs"
+    with session(address, port, replace(ROOT, cluster_uid="c" * 36)) as connection:
+        attributes = dict(query(connection, f"{sql} WHERE processlist_id = CONNECTION_ID()"))
+    assert (attributes["_source_host"], attributes[WORKFLOW_ATTRIBUTE]) == ("p" * 64, "w" * 63)
+    assert attributes[POD_ATTRIBUTE] == f"{'u' * 36}/{'c' * 36}"
 
 
 class Sessions:
@@ -22,9 +39,9 @@ class Sessions:
         self._open = []
         self._running = []
 
-    def hold(self, server, *statements, user="app", **options):
+    def hold(self, server, *statements, user="app", password=PASSWORD, **options):
         """Run statements in the schema `busy`, and return the connection, which stays open."""
-        login = {"user": user, "password": PASSWORD, "database": "busy"}
+        login = {"user": user, "password": password, "database": "busy"}
         connection = Connection(host=server.address, autocommit=True, **login, **options)
         self._open.append((server, connection))
         for statement in statements:

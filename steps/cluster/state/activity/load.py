@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Connection, query
+from steps.cluster.state.operator.accounts import STEP_ACCOUNTS
 
 IDLE_SECONDS = 5
 """Time without a statement from which a connection counts as unused."""
@@ -15,9 +16,13 @@ ACTION_DISABLED_SQL = f"""
 SELECT 1 FROM performance_schema.replication_group_member_actions WHERE name = '{MEMBER_ACTION}' AND NOT enabled
 """
 OWN_SESSIONS_SQL = f"""
-SELECT processlist_id, IF(attr_name = 'program_name', '', attr_value) FROM performance_schema.session_connect_attrs
+SELECT processlist_id, IF(attr_name = 'program_name', '', attr_value) FROM performance_schema.session_connect_attrs a
 WHERE (attr_name = '{WORKFLOW_ATTRIBUTE}' OR (attr_name, attr_value) = ('program_name', 'tiphys'))
+AND (SELECT CAST(processlist_user AS BINARY) = CAST(REGEXP_REPLACE(USER(), '@[^@]*$', '') AS BINARY)
+    OR REGEXP_LIKE(processlist_user, '{STEP_ACCOUNTS}', 'c')
+  FROM performance_schema.threads t WHERE t.processlist_id = a.processlist_id LIMIT 1)
 """
+"""The sessions of Tiphys, with their runs. Any client can set the attributes, so the account must also be a step's."""
 _BLOCKED_BY_SWITCH = 4094
 
 # Both values of the difference count from the start of the statement, so it is exact.

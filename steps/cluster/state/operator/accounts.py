@@ -31,6 +31,9 @@ ROUTER_KEYS = ("routerUsername", "routerPassword")
 _OPERATOR_NAME = re.compile(r"mysql(admin|router)(-[A-Za-z0-9]{10})?")
 """The operator's and the Routers' account. Operator 9.3 added the suffix (cluster_objects.py, router_objects.py)."""
 
+STEP_ACCOUNTS = f"^(root|mysqladmin(-[A-Za-z0-9]{{10}})?|{ARCHIVER}|tiphys_script|tiphys_[0-9a-f]{{8}}_import)$"
+"""Matches the user names with which steps log in, other than an administrator that is not called root."""
+
 _GENERATED_NAME = re.compile(
     # MySQL Shell appends a server ID, in hexadecimal for a ClusterSet (replication_account.cc).
     r"mysql_innodb_(cluster_r?|replica_|rs_)[0-9]{1,10}|mysql_innodb_cs_[0-9a-f]{1,8}"
@@ -80,7 +83,7 @@ def account_for(administrator: Credentials, cluster_uid: str) -> Credentials:
     """Return the archiver's credentials. The password is derived from the administrator's, so it needs no Secret."""
     digest = hmac.digest(administrator.password.encode(), f"{ARCHIVER} {cluster_uid}".encode(), "sha256")
     # The prefix "Aa1-" supplies the character classes that `validate_password` requires.
-    return Credentials(ARCHIVER, f"Aa1-{digest.hex()}", administrator.trust)
+    return Credentials(ARCHIVER, f"Aa1-{digest.hex()}", administrator.trust, cluster_uid=administrator.cluster_uid)
 
 
 def names_in_secrets(kube: Kube, cluster: str) -> tuple[str, ...]:
@@ -96,7 +99,7 @@ def operator_login(kube: Kube, cluster: str, root: Credentials) -> Credentials:
     """Return the operator's credentials, with the TLS settings of `root`. Raise NotFound if their Secret is missing."""
     secret = kube.secret(admin_secret(cluster))
     user, password = (secret[key] for key in ADMIN_KEYS)
-    return Credentials(user, password, root.trust)
+    return Credentials(user, password, root.trust, cluster_uid=root.cluster_uid)
 
 
 def pods_with_accounts(kube: Kube, cluster: str) -> list[Object]:

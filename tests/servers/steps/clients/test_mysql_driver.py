@@ -5,23 +5,14 @@ import socket
 import mysql.connector
 import pytest
 
-from steps.clients.mysql.connection import SERVER_PORT, WORKFLOW_ATTRIBUTE, Credentials, connect, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, connect, query, session
 from tests.help.mysql.group import ROOT
+from tests.help.mysql.sessions import assert_longest_attributes_arrive
 from tests.help.waiting import eventually
 
 
 def test_login_works_with_the_longest_names_of_a_pod_and_a_workflow(server, monkeypatch):
-    monkeypatch.setattr(socket, "gethostname", lambda: "p" * 64)
-    monkeypatch.setenv("TIPHYS_WORKFLOW", "w" * 63)
-    with session(server.address, SERVER_PORT, ROOT) as connection:
-        attributes = dict(
-            query(
-                connection,
-                "SELECT attr_name, attr_value FROM performance_schema.session_connect_attrs"
-                " WHERE processlist_id = CONNECTION_ID()",
-            )
-        )
-    assert (attributes["_source_host"], attributes[WORKFLOW_ATTRIBUTE]) == ("p" * 64, "w" * 63)
+    assert_longest_attributes_arrive(server.address, SERVER_PORT, monkeypatch)
 
 
 def test_every_unknown_account_is_denied_access(server):

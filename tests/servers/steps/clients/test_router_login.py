@@ -13,7 +13,7 @@ from steps.core.threads import start_daemon
 from tests.help.cluster.group_cluster import run
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.router import listens
-from tests.help.mysql.sessions import busy_schema
+from tests.help.mysql.sessions import assert_longest_attributes_arrive, busy_schema
 from tests.help.waiting import eventually
 from tiphys.local.mysql.packages import find
 
@@ -73,6 +73,10 @@ def login_error(address):
             query(connection, "SELECT 1")
     except StepError as error:
         return error
+
+
+def test_router_passes_on_the_longest_attributes(router, monkeypatch):
+    assert_longest_attributes_arrive(router, ROUTER_RW_PORT, monkeypatch)
 
 
 def test_router_denies_a_correct_password_during_a_switch(router, group):

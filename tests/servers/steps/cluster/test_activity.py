@@ -12,7 +12,7 @@ from steps.core.polling import poll
 from tests.help.cluster.group_cluster import run
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT
-from tests.help.mysql.sessions import busy_schema
+from tests.help.mysql.sessions import AS_STEP, busy_schema
 
 pytestmark = pytest.mark.both_versions
 
@@ -121,7 +121,9 @@ def test_queue_behind_an_alter_leads_to_the_idle_transaction(server, sessions):
     [
         ({}, Owner.APPLICATION),
         ({"user": "mysqlrouter"}, Owner.OPERATOR),
-        ({"conn_attrs": {WORKFLOW_ATTRIBUTE: "backup-1"}}, Owner.TIPHYS),
+        ({"conn_attrs": {WORKFLOW_ATTRIBUTE: "backup-1"}}, Owner.APPLICATION),
+        ({"conn_attrs": {"program_name": "tiphys"}}, Owner.APPLICATION),
+        (AS_STEP, Owner.TIPHYS),
     ],
 )
 def test_owner_of_a_session_is_recognized(server, sessions, login, owner):

@@ -13,7 +13,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, query
+from steps.clients.mysql.connection import query
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.history import HISTORY_ANNOTATION, HistoryStore
 from steps.cluster.operations.event_handover import keeping_events
@@ -39,7 +39,7 @@ from tests.help.cluster.group_cluster import kube as kube
 from tests.help.cluster.group_cluster import place as place
 from tests.help.cluster.group_kubelet import primary
 from tests.help.mysql.group import ROOT
-from tests.help.mysql.sessions import busy_schema
+from tests.help.mysql.sessions import AS_STEP, busy_schema
 from tests.help.runbooks.approval import ask_and_approve
 from tests.help.runbooks.switch import switch
 from tests.help.waiting import eventually
@@ -178,7 +178,7 @@ def test_no_session_is_ended_if_the_candidate_has_a_table_lock(kube, group, old,
 
 
 @pytest.mark.variation
-@pytest.mark.parametrize("login", [{"user": "mysqlrouter"}, {"conn_attrs": {WORKFLOW_ATTRIBUTE: "backup-1"}}])
+@pytest.mark.parametrize("login", [{"user": "mysqlrouter"}, AS_STEP])
 def test_sessions_of_the_clusters_own_software_are_never_ended(kube, old, sessions, login):
     other = sessions.hold(old, "BEGIN")
     own = aged(sessions, old, "BEGIN", **login)

@@ -24,7 +24,7 @@ from tests.help.cluster.group_cluster import kube as kube
 from tests.help.cluster.group_cluster import place as place
 from tests.help.cluster.group_cluster import run
 from tests.help.local.apiserver import object_of
-from tests.help.mysql.sessions import busy_schema
+from tests.help.mysql.sessions import AS_STEP, busy_schema
 from tests.help.waiting import eventually
 from tiphys.cli import cli
 from tiphys.commands import sessions as sessions_command
@@ -214,7 +214,7 @@ def test_request_that_names_no_session_of_the_cluster_is_rejected(sessions, para
 @pytest.mark.variation
 def test_own_sessions_of_the_cluster_and_of_tiphys_are_never_ended(sessions, primary, kube):
     router = sessions.hold(primary, *READ, user="mysqlrouter")
-    backup = sessions.hold(primary, *READ, conn_attrs={WORKFLOW_ATTRIBUTE: "backup-1"})
+    backup = sessions.hold(primary, *READ, **AS_STEP)
     for parameters in (
         {"account": "mysqlrouter"},
         *({"sessions": f"0:{each.connection_id}"} for each in (router, backup)),
@@ -233,8 +233,9 @@ def test_own_sessions_of_the_cluster_and_of_tiphys_are_never_ended(sessions, pri
 def test_leaked_connections_are_closed_through_the_reserved_connection(sessions, primary):
     holding = ("BEGIN", "LOCK TABLES stock READ", "DO GET_LOCK('job', 0)", "HANDLER stock OPEN")
     kept = [sessions.hold(primary, each) for each in holding]
-    kept += [sessions.hold(primary, user="mysqlrouter"), sessions.hold(primary, conn_attrs={WORKFLOW_ATTRIBUTE: "a"})]
+    kept += [sessions.hold(primary, user="mysqlrouter"), sessions.hold(primary, **AS_STEP)]
     leaked = [sessions.hold(primary) for _ in range(6)]
+    leaked.append(sessions.hold(primary, conn_attrs={WORKFLOW_ATTRIBUTE: "a"}))
     with closing(primary.connect()) as root:
         [(_, connected)] = query(root, "SHOW STATUS LIKE 'Threads_connected'")
         query(root, f"SET GLOBAL max_connections = {connected}")
@@ -242,7 +243,7 @@ def test_leaked_connections_are_closed_through_the_reserved_connection(sessions,
             assert "(app 11" in found("connections")["findings"][0]["seen"]
             assert end({"account": "APP", "idle-seconds": 0}).ended == 0
             assert end({"account": "app", "idle-seconds": 3600}).ended == 0
-            assert end({"account": "'app'", "idle-seconds": 0}).ended == 6
+            assert end({"account": "'app'", "idle-seconds": 0}).ended == 7
         finally:
             query(root, "SET GLOBAL max_connections = DEFAULT")
     assert all(each.is_connected() for each in kept) and not any(each.is_connected() for each in leaked)
