@@ -25,6 +25,7 @@ from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.stop_replica import stop_replica
+from steps.cluster.health.named_locks import take_named_lock
 from steps.cluster.locks.cluster_lock import now
 from steps.cluster.model.client import Kube
 from steps.cluster.model.move_record import Move, update
@@ -59,8 +60,7 @@ _PROGRAM = re.compile(r"(?i)'(/\*!\d+ )?(CREATE|ALTER|DROP)\s+(DEFINER\s*=\s*\S+
 @contextmanager
 def exclusive(connection: Connection) -> Iterator[None]:
     """Keep other steps from changing the move on this server. The lock ends if the step is killed."""
-    if not query(connection, "SELECT GET_LOCK('tiphys.move', 30)")[0][0]:
-        raise Temporary("Another step is working on the move. Try again.")
+    take_named_lock(connection, "tiphys.move", 30, "Another step is working on the move. Try again.")
     try:
         yield
     finally:

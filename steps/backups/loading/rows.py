@@ -32,6 +32,7 @@ from steps.clients.mysql.connection import (
     quoted,
     session,
 )
+from steps.cluster.health.named_locks import take_named_lock
 from steps.cluster.state.restores.state import DAMAGED, DISCARDING, REPLACE_PHASES, Restore
 from steps.core.errors import StepError
 from steps.core.log import Progress, log
@@ -84,6 +85,7 @@ class Target:
         appliers: Stops a load if a secondary cannot apply it, or None if nothing does.
         sort_room: Returns the bytes that each member can use for sorting indexes.
         cluster: Name of the InnoDBCluster, for advice. It may be empty.
+        pod: Name of the server's pod, for advice. It may be empty.
     """
 
     host: str
@@ -95,6 +97,11 @@ class Target:
     appliers: ApplierWatch | None = field(default=None, compare=False)
     sort_room: Callable[[], int] = field(default=lambda: 0, compare=False)
     cluster: str = field(default="", compare=False)
+    pod: str = field(default="", compare=False)
+
+    def take_lock(self, connection: Connection, name: str, seconds: float, busy: str) -> None:
+        """Call `take_named_lock` for a session on this server."""
+        take_named_lock(connection, name, seconds, busy, cluster=self.cluster, pod=self.pod)
 
     def check_appliers(self) -> None:
         """Raise ApplierFailed if a secondary has failed. Most calls return at once, so call this often."""

@@ -11,6 +11,7 @@ session is abandoned if only `CLONE_LOCK` is held.
 from __future__ import annotations
 
 from steps.clients.mysql.connection import Connection, kill_session, query
+from steps.cluster.health.named_locks import take_named_lock
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import poll
@@ -26,8 +27,8 @@ _HELPERS = f"SELECT id FROM information_schema.processlist WHERE IS_USED_LOCK(CO
 
 def take_lock(connection: Connection, name: str, what: str) -> None:
     """Acquire a user-level lock for the rest of the session. Raise Temporary if another backup holds it."""
-    if query(connection, "SELECT GET_LOCK(%s, 2)", (name,)) != [(1,)]:
-        raise Temporary(f"Another physical backup is reading from {what}. Wait until it has finished.")
+    busy = f"Another physical backup is reading from {what}. Wait until it has finished."
+    take_named_lock(connection, name, 2, busy, pod=what)
 
 
 def mark_helper(connection: Connection) -> None:

@@ -27,13 +27,13 @@ from steps.backups.recovery.replay_settings import source_values
 from steps.backups.recovery.uncertain_accounts import LiveValue
 from steps.backups.restoring.load import LOCK_SECONDS, RestoreOutputs, check_server, check_tables, restore_from
 from steps.backups.restoring.stored_request import RECOVERY, Parameters, save_parameters
-from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.connection import Connection
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.prepared_xa import announce_prepared
 from steps.cluster.state.restores.recovery import LOCK, RecoveryState, read_recovery
 from steps.cluster.state.restores.scope import read_existing_objects
-from steps.core.errors import Refused, Temporary
+from steps.core.errors import Refused
 from steps.core.log import log
 
 SETTINGS: Mapping[str, str | int] = {"event_scheduler": "OFF", "replica_parallel_workers": 32}
@@ -73,10 +73,8 @@ def recover(
     """
     source = S3Source(plan.archive.bucket, backup_prefix(plan.backup.name))
     with target.session() as connection:
-        if not query(connection, "SELECT GET_LOCK(%s, %s)", [LOCK, LOCK_SECONDS])[0][0]:
-            raise Temporary(
-                "Another recovery is running on this cluster. Wait for it to finish, then run this recovery again."
-            )
+        busy = "Another recovery is running on this cluster. Wait for it to finish, then run this recovery again."
+        target.take_lock(connection, LOCK, LOCK_SECONDS, busy)
         state = read_recovery(connection)
         if state and state.done and workflow and state.workflow == workflow:
             return RestoreOutputs(**state.outputs)

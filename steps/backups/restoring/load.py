@@ -179,10 +179,8 @@ def restore_from(
     options = RestoreOptions(workflow, invisible_key, replace, must_be_empty, take_gtids, parallel, accept_missing)
     with target.session() as connection:
         check_server(connection, plan)
-        if not query(connection, "SELECT GET_LOCK(%s, %s)", [LOCK, LOCK_SECONDS])[0][0]:
-            raise Temporary(
-                "Another restore is running on this cluster. Wait for it to finish, then run this restore again."
-            )
+        busy = "Another restore is running on this cluster. Wait for it to finish, then run this restore again."
+        target.take_lock(connection, LOCK, LOCK_SECONDS, busy)
         is_own_retry = bool(workflow) and any(each.workflow == workflow for each in read_restores(connection))
         # A retry may find secondaries that have cloned the loaded tables.
         if not (accept_missing or is_own_retry):

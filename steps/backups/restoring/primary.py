@@ -18,12 +18,15 @@ from steps.backups.restoring.stranded_servers import release_servers
 from steps.clients.mysql.connection import Credentials, query
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.labels import SCRATCH_LABEL
+from steps.cluster.operations.dead_sessions import end_dead_sessions
 from steps.cluster.state.cluster_set import require_writable
 from steps.cluster.state.replication_wait import wait_for_members
 from steps.cluster.state.topology import Topology, read_topology, server_addresses
 from steps.core.advice import check_cluster, offer
 from steps.core.errors import Temporary
 from steps.core.log import log
+from steps.core.own_pod import own_pod
 from steps.core.polling import poll
 
 ATTEMPTS = 4
@@ -41,7 +44,8 @@ def find_primary(kube: Kube, cluster: str) -> Target:
     others = tuple(member.address for member in members if member.address and member.address != primary)
     appliers = ApplierWatch(cluster, lambda: server_addresses(kube.servers(cluster)), credentials)
     sort_room = partial(read_sort_room, kube, cluster, credentials)
-    return Target(primary, credentials, others=others, appliers=appliers, sort_room=sort_room, cluster=cluster)
+    pod = next((member.pod for member in members if member.address == primary), "")
+    return Target(primary, credentials, others=others, appliers=appliers, sort_room=sort_room, cluster=cluster, pod=pod)
 
 
 def on_primary(
@@ -91,6 +95,8 @@ def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds
     Raises:
         Temporary: There is no writable primary after `seconds`.
     """
+    if own_pod() and SCRATCH_LABEL in kube.cluster(cluster).labels:
+        end_dead_sessions(kube, cluster)  # At its start, a step does this only for the cluster in its options.
     for _ in (attempts := poll(seconds, interval=2)):
         topology = read_topology(kube, cluster, credentials=credentials)
         require_writable(topology, credentials)

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import RECEIVED_SQL, executed, wait_for_gtids
+from steps.cluster.health.named_locks import take_named_lock
 from steps.cluster.model.client import Kube
 from steps.cluster.operations.kill import kill_if_connected
 from steps.cluster.operations.repair.fence import ENABLE_SQL
@@ -131,11 +132,12 @@ def control_primary(kube: Kube, cluster: str, *, is_follower: bool = False) -> I
         primary.admit_operator()
         if is_follower:
             query(connection, "SET SESSION wait_timeout = 120")  # This releases the lock if the pod's node is lost.
-        while not query(connection, "SELECT GET_LOCK(%s, %s)", [LOCK, 0 if is_follower else HANDOVER_SECONDS])[0][0]:
-            if is_follower:
-                raise Temporary(f"Another session holds the lock {LOCK} on {primary.member.pod}.")
-            if holder := query(connection, "SELECT IS_USED_LOCK(%s)", [LOCK])[0][0]:
-                kill_if_connected(connection, holder)
+            busy = f"Another session holds the lock {LOCK} on {primary.member.pod}."
+            take_named_lock(connection, LOCK, 0, busy, cluster=cluster, pod=primary.member.pod)
+        else:
+            while not query(connection, "SELECT GET_LOCK(%s, %s)", [LOCK, HANDOVER_SECONDS])[0][0]:
+                if holder := query(connection, "SELECT IS_USED_LOCK(%s)", [LOCK])[0][0]:
+                    kill_if_connected(connection, holder)
         remove_channel(connection)
         yield primary
 

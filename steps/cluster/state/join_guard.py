@@ -22,6 +22,7 @@ server that has just left the group cannot log it.
 
 EVENT = Name("sys", "tiphys_join_guard")
 """The guard's scheduled event on each member. No dump includes its schema."""
+LOCK = "tiphys.join_guard"
 OTHER_EVENTS = f"(event_schema, event_name) <> ('{EVENT.schema}', '{EVENT.table}')"
 """A condition that leaves that event out of ``information_schema.events``."""
 
@@ -61,7 +62,7 @@ _BODY = f"""BEGIN
   DECLARE executed LONGTEXT;
   DECLARE polls INT;
   DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END;
-  IF GET_LOCK('tiphys.join_guard', 0) THEN
+  IF GET_LOCK('{LOCK}', 0) THEN
     SET SESSION {NO_QUERY_LOGS}, autocommit = ON, lock_wait_timeout = 1;
     SET protected = '';
     WHILE @@global.event_scheduler = 'ON' AND NOT @@global.super_read_only
@@ -112,7 +113,8 @@ SELECT ({_GROUP}),
   NOT @@global.super_read_only
     AND NOT EXISTS (SELECT 1 FROM performance_schema.threads WHERE name = 'thread/sql/event_scheduler'),
   @@global.gtid_executed,
-  EXISTS ({_RUNNABLE} AND LOCATE(CAST(({_GROUP}) AS BINARY), event_definition))
+  EXISTS ({_RUNNABLE} AND LOCATE(CAST(({_GROUP}) AS BINARY), event_definition)),
+  IS_USED_LOCK('{LOCK}') IN (SELECT processlist_id FROM performance_schema.threads WHERE connection_type IS NOT NULL)
 """
 
 
@@ -125,6 +127,7 @@ class GuardEvent:
         is_stalled: Whether the scheduler is on, but has stopped on a writable server. A deadlock can cause that.
         has_tags: Whether the group has committed tagged transactions.
         guards_group: Whether the event is enabled for the member's group, with the definition of any release.
+        is_locked_out: Whether a client holds the lock without which the event does nothing.
     """
 
     group: str
@@ -134,6 +137,7 @@ class GuardEvent:
     is_stalled: bool
     has_tags: bool
     guards_group: bool = False
+    is_locked_out: bool = False
 
 
 def read_guard_event(member: Member, credentials: Credentials, timeout: float = _TIMEOUT_SECONDS) -> GuardEvent:
@@ -141,14 +145,24 @@ def read_guard_event(member: Member, credentials: Credentials, timeout: float = 
         member.address, SERVER_PORT, credentials, what=member.pod, timeout=timeout, read_timeout=timeout
     ) as connection:
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}, {NO_QUERY_LOGS}")
-        ((group, comment, exists, has_scheduler, lacks_thread, executed, guards_group),) = query(connection, _STATE)
+        [state] = query(connection, _STATE)
+    group, comment, exists, has_scheduler, lacks_thread, executed, guards_group, is_locked_out = state
     if not group:
         raise Temporary(f"{member.pod} has left the group.")
     own_sets = [each for each in str(executed).split(",") if group in each]
     has_tags = any(part[0].isalpha() for each in own_sets for part in each.split(":")[1:])
     is_stalled = bool(has_scheduler and lacks_thread)
     is_current = comment == _comment(group)
-    return GuardEvent(group, bool(exists), is_current, bool(has_scheduler), is_stalled, has_tags, bool(guards_group))
+    return GuardEvent(
+        group,
+        bool(exists),
+        is_current,
+        bool(has_scheduler),
+        is_stalled,
+        has_tags,
+        bool(guards_group),
+        bool(is_locked_out),
+    )
 
 
 def _comment(group: str) -> str:

@@ -28,7 +28,7 @@ from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quote
 from steps.cluster.state.function_calls import missing_call_warnings
 from steps.cluster.state.restores.scope import Scope, read_existing_objects
 from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, ROLLED_BACK, STAGING_PHASES, Restore, read_restores
-from steps.core.errors import Refused, StepError, Temporary
+from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.text import counted, join_names
 from steps.runbooks.import_sql.reading.actions import actions
@@ -106,8 +106,9 @@ def import_file(file: StoredFile, target: Target, request: Request, scratch: Scr
             scratch = stack.enter_context(scratch_beside(target, file.bucket, request.workflow, result.found.script))
         # This session is idle during the load, and must keep the lock.
         query(connection, "SET wait_timeout = 604800")
-        if not request.dry_run and not query(connection, "SELECT GET_LOCK(%s, %s)", [LOCK, LOCK_SECONDS])[0][0]:
-            raise Temporary("A restore or import is running on this cluster. Wait for it, then run the import again.")
+        if not request.dry_run:
+            busy = "A restore or import is running on this cluster. Wait for it, then run the import again."
+            target.take_lock(connection, LOCK, LOCK_SECONDS, busy)
         state = None if request.dry_run else _end_earlier_imports(connection, target, file, result, request)
         if state is None:
             if existing := check_existing(connection, result.found, request):

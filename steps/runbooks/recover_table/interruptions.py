@@ -8,7 +8,6 @@ from steps.clients.mysql.connection import query, quoted
 from steps.cluster.model.client import Kube
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, Restore, read_restores
-from steps.core.errors import Temporary
 from steps.core.log import log
 
 LOCAL_DUMP = "tiphys.dev/local-dump"
@@ -31,8 +30,9 @@ def drop_unfinished(live: Target, workflow: str) -> list[Restore]:
                 if state.workflow.startswith(f"{workflow}/") and state.phase not in ENDED_PHASES
             ]
 
-        if unfinished() and not query(connection, "SELECT GET_LOCK(%s, %s)", [LOCK, LOCK_SECONDS])[0][0]:
-            raise Temporary("A restore is still running on the cluster. The cleanup will be retried later.")
+        if unfinished():
+            busy = "A restore is still running on the cluster. The cleanup will be retried later."
+            live.take_lock(connection, LOCK, LOCK_SECONDS, busy)
         swapped = []
         for state in unfinished():
             with restore_state.local_infile(connection, state):

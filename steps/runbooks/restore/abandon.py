@@ -20,7 +20,7 @@ from steps.cluster.model.resource import Cluster
 from steps.cluster.state.restores import recovery as recovery_state
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, SCHEMA, read_restores
-from steps.core.errors import Refused, Temporary
+from steps.core.errors import Refused
 from steps.core.log import log
 from steps.orchestration.frame.change import Plan
 
@@ -37,8 +37,8 @@ def abandon_restores(kube: Kube, cluster: str, target: Target, backup: str, *, d
     resource = kube.cluster(cluster)
     with target.session() as connection:
         for lock in () if dry_run else (recovery_state.LOCK, LOCK):
-            if not query(connection, "SELECT GET_LOCK(%s, %s)", [lock, LOCK_SECONDS])[0][0]:
-                raise Temporary(f"A restore is still running on {cluster}. Stop it before you abandon it.")
+            busy = f"A restore is still running on {cluster}. Stop it before you abandon it."
+            target.take_lock(connection, lock, LOCK_SECONDS, busy)
         if not (found := _selected(connection, resource, backup)):
             return f"{cluster} has no unfinished restore."
         names = ", ".join(item.backup for item in found)

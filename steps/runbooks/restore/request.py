@@ -132,7 +132,8 @@ def current_primary(kube: Kube, resource: Cluster | None) -> Target | None:
     if topology.primary is None or not topology.primary.address:
         return None
     others = tuple(member.address for member in topology.secondaries if member.address)
-    return Target(topology.primary.address, credentials, others=others, cluster=name_of(resource))
+    primary = topology.primary
+    return Target(primary.address, credentials, others=others, cluster=name_of(resource), pod=primary.pod)
 
 
 def first_choice(target: Target | None, resource: Cluster, parameters: Parameters) -> str:

@@ -248,6 +248,11 @@ ACCOUNTS_BY_MODULE["cluster/locks/history.py"] = [
     *SWITCHING,
     *(each.account for each in declarations().values() if each.cluster_lock),
 ]
+ACCOUNTS_BY_MODULE["cluster/operations/dead_sessions.py"] = [
+    *(REAP, BACKUPS, GAME_DAYS, "tiphys-clones", "tiphys-comparisons"),
+    *(each.account for each in declarations().values() if each.needs_approval or each.never_ends),
+]
+ACCOUNTS_BY_MODULE["cluster/model/credentials.py"] += ACCOUNTS_BY_MODULE["cluster/operations/dead_sessions.py"]
 
 VARIABLES = {
     ("backups/catalog/foreign_dumps", "PLURAL"): ["mysqlbackups"],
