@@ -72,6 +72,7 @@ _APPROVAL_CHECK = "steps.cluster.model.policy.protection:stops_for_approval"
 MUTEXES = "TIPHYS_MUTEXES"
 """Environment variable with the mutexes for which the run has queued, as named in its declaration."""
 _ROLLBACK_WAIT = "steps.cluster.locks.queue:wait_for_rollback"
+_DEAD_SESSIONS = "steps.cluster.operations.dead_sessions:prepare_successor"
 RUNBOOK = "TIPHYS_RUNBOOK"
 """Environment variable with the name of the runbook whose output `next` the step writes."""
 ON_STANDBY = "TIPHYS_ON_STANDBY"
@@ -278,6 +279,7 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
     try:
         with reporting_unchanged(unless=lambda: command.role != "preflight"):
             _wait_for_rollback(values)
+            _end_dead_sessions(command, values)
             _refuse_standby(values)
             outputs = None if _stops_for_approval(command, values) else command.call(**values)
     except StepError as error:
@@ -335,6 +337,13 @@ def _wait_for_rollback(values: dict[str, Any]) -> None:
     mutexes = os.environ.get(MUTEXES)
     if mutexes and not values.get("dry_run"):
         resolve_name(_ROLLBACK_WAIT)(values["namespace"], values["cluster"], mutexes.split(","))
+
+
+def _end_dead_sessions(command: StepCommand, values: dict[str, Any]) -> None:
+    """Release what earlier steps on a lost node still hold in MySQL, if this step runs in a pod and has a cluster."""
+    has_cluster = values.get("namespace") and values.get("cluster")
+    if own_pod() and has_cluster and not values.get("dry_run"):
+        resolve_name(_DEAD_SESSIONS)(command.name, values["namespace"], values["cluster"])
 
 
 def _refuse_standby(values: dict[str, Any]) -> None:

@@ -29,6 +29,7 @@ from steps.cluster.model.move_record import last_move
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.model.policy.declared import may_be_on
 from steps.cluster.model.resource import Cluster
+from steps.cluster.operations.dead_sessions import end_dead_sessions
 from steps.cluster.operations.group_mode import revert
 from steps.cluster.operations.join_guard_event import update_guard_events
 from steps.cluster.state import ledger as ledger_table
@@ -39,6 +40,7 @@ from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
 from steps.core.runbook import Declaration, lock_owner
+from steps.core.threads import map_in_threads
 from steps.core.timestamps import parse_time
 from steps.drills.faults import partition
 from steps.orchestration import child_runs
@@ -117,6 +119,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None], errors: Er
         resume_if_needed(kube)
     reaper = _Reaper(kube, found, errors)
     reaper.end_hung_backups()
+    reaper.end_dead_sessions()
     reaper.start_due_backups()
     with errors.collect(what="join guards that were declined"):
         _remove_declined_guards(kube, found.clusters, found.at)
@@ -200,6 +203,10 @@ class _Reaper:
                 self.kube.delete("pods", hung.pod, uid=hung.uid)
                 log("hung-backup-ended", run=hung.run, pod=hung.pod, silent_seconds=round(hung.silence.total_seconds()))
                 self.count += 1
+
+    def end_dead_sessions(self) -> None:
+        with self.errors.collect(what="sessions of dead steps"):
+            map_in_threads(lambda cluster: end_dead_sessions(self.kube, cluster.name), self.found.clusters, most=4)
 
     def start_due_backups(self) -> None:
         with self.errors.collect(what="backup schedules"):
