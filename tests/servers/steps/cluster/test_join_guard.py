@@ -30,6 +30,8 @@ from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import make_cluster
 from tests.help.mysql.divergence import catch_up, executed, on_secondary, purge, stopped
 from tests.help.mysql.group import GROUP, ROOT
+from tests.help.mysql.sessions import busy_schema
+from tests.help.runbooks.end_sessions import follow_cure
 from tests.help.waiting import eventually
 
 pytestmark = pytest.mark.timeout(900)
@@ -160,6 +162,20 @@ def with_events(kube):
 def finding(kube):
     (found,) = check_join_guard(kube.cluster("demo"), read_topology(kube, "demo"), ROOT, 5)
     return found
+
+
+@pytest.mark.variation
+def test_client_that_holds_the_events_lock_is_a_finding(kube, group, monkeypatch, tmp_path):
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    with busy_schema(group[0], group) as sessions:
+        holder = sessions.hold(group[0], "DO GET_LOCK('tiphys.join_guard', 60)")
+        tag(group[0])
+        with with_events(kube):
+            found = finding(kube)
+            assert f"session {holder.connection_id} of app@" in found.seen
+            follow_cure(*found.advice)
+            wait_for_guard(group[0])
+            assert finding(kube).seen == "the join guard is on"
 
 
 @pytest.mark.both_versions
