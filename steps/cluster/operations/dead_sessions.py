@@ -8,6 +8,8 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import NamedTuple
 
+from steps.clients.kube.lost_nodes import has_ended
+from steps.clients.kube.workflows import WORKFLOW_LABEL
 from steps.clients.mysql.connection import (
     NO_CLIENT_LIMITS,
     POD_ATTRIBUTE,
@@ -33,7 +35,6 @@ from steps.core.threads import map_in_threads
 
 _SECONDS = 3.0
 """Timeout for a login, for each statement, and for the killed sessions to end. A long rollback goes on afterwards."""
-_STEP_LABEL = "workflows.argoproj.io/workflow"
 _WITHOUT_ACCESS = "start-auto-repair"
 """The only step with a cluster whose ServiceAccount may not read that cluster's Secret."""
 
@@ -108,8 +109,8 @@ def _step_sessions(connection: Connection, cluster_uid: str) -> list[_StepSessio
 
 def _without_pod(kube: Kube, sessions: list[_StepSession]) -> list[_StepSession]:
     """List the pods after the sessions were read. In the other order, a step that has just started would seem dead."""
-    pods = kube.all("pods", _STEP_LABEL) if sessions else []
-    live = {pod["metadata"]["uid"] for pod in pods if pod.get("status", {}).get("phase") not in ("Succeeded", "Failed")}
+    pods = kube.all("pods", WORKFLOW_LABEL) if sessions else []
+    live = {pod["metadata"]["uid"] for pod in pods if not has_ended(pod)}
     return [each for each in sessions if each.pod_uid not in live]
 
 
