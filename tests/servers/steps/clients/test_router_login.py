@@ -8,6 +8,7 @@ import pytest
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
 from steps.cluster.model.spec import scratch_tls
+from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
 from steps.core.errors import StepError
 from steps.core.threads import start_daemon
 from tests.help.cluster.group_cluster import run
@@ -86,3 +87,10 @@ def test_router_denies_a_correct_password_during_a_switch(router, group):
     assert error.__cause__.errno == 1045
     assert "switch of the primary" in str(error)
     assert not login_error(router)
+
+
+def test_sessions_of_steps_are_recognized_during_a_switch(router, group, monkeypatch):
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "run")
+    with pending_switch(group):
+        eventually(lambda: login_error(router))
+        assert "run" in dict(run(group[0], OWN_SESSIONS_SQL)).values()
