@@ -65,10 +65,10 @@ class Case:
         """Check that a run has left a healthy cluster and did only what is declared. Return the cluster's state."""
         subject = self.subject
         assert not subject.lock() and not cluster_lock.read(subject.kube.cluster(subject.name)), self.logs(done.name)
-        assert not any(subject.everywhere(WORK_TABLES)), "work tables are left"
         self.situation.heal()
         subject.wait_until_healthy()
         wait_for(lambda: "on some servers" not in str(subject.state()["data"]), "all servers to have the same data")
+        assert not any(subject.everywhere(WORK_TABLES)), "work tables are left"
         before, after = self.before, subject.state()
 
         # A run is also explained by the declarations of the runs that it starts.
