@@ -11,7 +11,7 @@ from steps.cluster.state.activity.load import query_load
 from steps.cluster.state.activity.model import Owner, Session
 from steps.cluster.state.activity.read import query_session
 from steps.core.advice import Advice, manual
-from steps.core.errors import StepError, Temporary
+from steps.core.errors import Temporary
 
 
 class ForeignHolder(NamedTuple):
@@ -26,8 +26,7 @@ def take_named_lock(
     """Acquire a lock for the rest of the session. `cluster` and `pod` identify the server in the advice.
 
     Raises:
-        Temporary: Tiphys or its account still holds the lock after `seconds`. The message begins with `busy`.
-        StepError: Another account holds it.
+        Temporary: The lock is still held after `seconds`. If our account has it, the message begins with `busy`.
     """
     if query(connection, "SELECT GET_LOCK(%s, %s)", [name, seconds])[0][0]:
         return
@@ -36,7 +35,7 @@ def take_named_lock(
         raise Temporary(busy)
     if holder.session.user == connection.user:  # This may be a program that calls the Python API.
         raise Temporary(f"{busy} The {holder.description}.", advice=[holder.cure])
-    raise StepError(f"The {holder.description}. End that session, and try again.", advice=[holder.cure])
+    raise Temporary(f"The {holder.description}. End that session, and try again.", advice=[holder.cure])
 
 
 def find_foreign_holder(connection: Connection, name: str, cluster: str, pod: str) -> ForeignHolder | None:

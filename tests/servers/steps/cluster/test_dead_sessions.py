@@ -25,7 +25,7 @@ from steps.cluster.operations.dead_sessions import end_dead_sessions
 from steps.cluster.operations.standby_fence import control_primary
 from steps.cluster.state.activity.backup_lock import backup_lock_holders
 from steps.core import declare, own_pod
-from steps.core.errors import Refused, StepError, Temporary
+from steps.core.errors import Refused, Temporary
 from steps.core.threads import start_daemon
 from steps.migration.source import SourceServer
 from steps.runbooks.import_sql import load as import_load
@@ -286,9 +286,8 @@ def test_advice_ends_a_foreign_holder(shop, kube, sessions, monkeypatch, tmp_pat
     for module in (load, import_load, recovery):
         monkeypatch.setattr(module, "LOCK_SECONDS", 0)
     holder = sessions.hold(shop.primary, f"DO GET_LOCK('tiphys.{lock}', 0)", conn_attrs={WORKFLOW_ATTRIBUTE: "a"})
-    with pytest.raises(StepError, match=f"tiphys.{lock} is held by session {holder.connection_id} of app@") as caught:
+    with pytest.raises(Temporary, match=f"tiphys.{lock} is held by session {holder.connection_id} of app@") as caught:
         work(shop, kube)
-    assert not isinstance(caught.value, Temporary)
     follow_cure(*caught.value.advice)
     work(shop, kube)
 
