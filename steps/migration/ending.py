@@ -62,7 +62,9 @@ def _unfreeze(kube: Kube, move: Move) -> str:
         update(kube, move, phase=Phase.FOLLOWING)
         return "The cluster stays closed. If you have made the source read-only, make it writable again."
     read_only, super_read_only, persisted = move.read_only
-    with SourceServer.read(kube, move.secret, move.server).session() as source, exclusive(source):
+    server = SourceServer.read(kube, move.secret, move.server)
+    server.end_dead_sessions(kube)
+    with server.session() as source, exclusive(source):
         move = update(kube, move, phase=Phase.REVERTING)
         if persisted:
             query(source, "SET PERSIST super_read_only = %s", [persisted])

@@ -15,10 +15,12 @@ from steps.backups.dump_format.row_reader import set_up_session
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dumping.snapshot import Snapshot, binlog_status_sql, take_snapshot
 from steps.backups.dumping.watchdog import SnapshotLost
+from steps.clients.kube.bodies import decode_secret
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.tls import SETTING, Trust, is_required, verifying_context
 from steps.cluster.model.client import Kube
 from steps.cluster.model.move_record import Move
+from steps.cluster.operations.dead_sessions import end_on_server
 from steps.cluster.state.move_channel import Position
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log
@@ -70,7 +72,8 @@ class SourceServer:
 
     @classmethod
     def read(cls, kube: Kube, secret: str, server: str = "") -> SourceServer:
-        values = kube.secret(secret) if kube.find("secrets", secret) else {}
+        stored = kube.find("secrets", secret) or {}
+        values = decode_secret(stored)
         host, port, user, authority = (values.get(key, "").strip() for key in ("host", "port", "user", "ca.crt"))
         port = port or str(SERVER_PORT)
         if not (host and user and values.get("password") and port.isdecimal() and 0 < int(port) < 65536):
@@ -84,7 +87,13 @@ class SourceServer:
             raise BadParameters(f"ca.crt in Secret {secret} is invalid. Store the source's CA as PEM.") from error
         if is_required() and not trust:
             raise Refused.because([f"{SETTING} is on: add the source's CA to Secret {secret} as ca.crt"])
-        return cls(secret, host, int(port), Credentials(user, values["password"].rstrip("\r\n"), trust), server)
+        password = values["password"].rstrip("\r\n")
+        credentials = Credentials(user, password, trust, cluster_uid=stored["metadata"]["uid"])
+        return cls(secret, host, int(port), credentials, server)
+
+    def end_dead_sessions(self, kube: Kube) -> None:
+        """End the sessions that dead steps have opened with the same Secret. They can hold the move's lock."""
+        end_on_server(kube, "the source", (self.host, self.port), self.credentials, self.credentials.cluster_uid)
 
     def __str__(self) -> str:
         return f"{self.host}:{self.port}"

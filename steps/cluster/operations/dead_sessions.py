@@ -73,16 +73,21 @@ def end_dead_sessions(kube: Kube, cluster: str) -> int:
         if pods := [pod for pod, address in addresses.items() if address]:
             resource = kube.cluster(cluster)
             root = replace(root_credentials(kube, resource), eventual=True, waits_if_full=True)
-            return sum(map_in_threads(lambda pod: _end_on(kube, pod, addresses[pod], root, resource.uid), pods))
+
+            def end_on(pod: str) -> int:
+                return end_on_server(kube, pod, (addresses[pod], SERVER_PORT), root, resource.uid)
+
+            return sum(map_in_threads(end_on, pods))
     return 0
 
 
-def _end_on(kube: Kube, server: str, address: str, root: Credentials, cluster_uid: str) -> int:
+def end_on_server(kube: Kube, server: str, address: tuple[str, int], login: Credentials, cluster_uid: str) -> int:
+    """End the dead sessions that have logged in with `cluster_uid` on one server, and return their number."""
     ended = []
     # One connection both reads and kills, because a server reuses its session IDs after a restart.
     with (
         _logging_failure(server=server),
-        session(address, SERVER_PORT, root, what=server, timeout=_SECONDS, read_timeout=_SECONDS) as connection,
+        session(*address, login, what=server, timeout=_SECONDS, read_timeout=_SECONDS) as connection,
     ):
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
         for dead in _without_pod(kube, _step_sessions(connection, cluster_uid)):

@@ -156,7 +156,10 @@ class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
     def source(self) -> SourceServer:
         move = last_move(self.resource)
         assert move is not None
-        return SourceServer.read(self.kube, move.secret, move.server)
+        server = SourceServer.read(self.kube, move.secret, move.server)
+        if not self.options.dry_run:
+            server.end_dead_sessions(self.kube)
+        return server
 
     def _accepted(self) -> list[str]:
         return shared.accepted_findings(self.options.accept, _ACCEPTABLE)

@@ -180,6 +180,8 @@ class _Follow(_MoveChange):
         if not secret:
             raise BadParameters("Set source to the name of a Secret with host, port, user and password.")
         server = SourceServer.read(self.kube, secret)
+        if not self.options.dry_run:
+            server.end_dead_sessions(self.kube)
         try:
             with server.session() as source:
                 check = Preflight(server, source, target, self._schemas(move))

@@ -304,3 +304,21 @@ def test_holder_with_our_account_is_waited_for(shop, sessions, log_in):
         take_named_lock(root, "person", 0, "Busy.")
     query(root, caught.value.advice[0].manual.splitlines()[1])
     take_named_lock(root, "person", 20, "Busy.")
+
+
+@pytest.mark.variation
+def test_move_ends_only_its_own_dead_sessions_on_the_source(shop, kube, enter_pod, log_in):
+    def source(secret):
+        values = {"host": MEMBER, "user": ROOT.user, "password": ROOT.password}
+        kube.create("secrets", object_of("Secret", secret, stringData=values))
+        return SourceServer.read(kube, secret)
+
+    ours = source("ours")
+    pod = enter_pod()
+    lost = log_in(ours.credentials)
+    of_another_site = log_in(source("theirs").credentials)
+    kube.delete("pods", pod)
+    enter_pod()
+    live = log_in(ours.credentials)
+    ours.end_dead_sessions(kube)
+    assert [each.is_connected() for each in (lost, of_another_site, live)] == [False, True, True]
