@@ -24,17 +24,20 @@ LOST_SECONDS = 60.0
 CONFIRM_SECONDS = 15.0
 """Minimum time for which a step is observed, whatever the clocks say. A kubelet corrects a status in ten seconds."""
 POLL_SECONDS = 3.0
+_NODE_ID = "workflows.argoproj.io/node-id"
+_OUTPUTS_COMPLETED = "workflows.argoproj.io/report-outputs-completed"
 
 
 @dataclass(frozen=True, kw_only=True)
 class LostStep:
-    """A step whose node has been silent since `since`."""
+    """A step whose node has been silent since `since`. `result` is the name of its WorkflowTaskResult."""
 
     run: str
     pod: str
     uid: str
     node: str
     since: datetime
+    result: str
 
 
 def run_of_step(pod: Object) -> str:
@@ -54,7 +57,9 @@ def lost_steps(pods: Sequence[Object], now: datetime) -> list[LostStep]:
         run = run_of_step(pod)
         node = node_of(pod)
         if run and node in silent:
-            steps.append(LostStep(run=run, pod=name_of(pod), uid=pod["metadata"]["uid"], node=node, since=silent[node]))
+            uid = pod["metadata"]["uid"]
+            result = lookup(pod, "metadata", "annotations", _NODE_ID) or name_of(pod)
+            steps.append(LostStep(run=run, pod=name_of(pod), uid=uid, node=node, since=silent[node], result=result))
     return steps
 
 
@@ -86,6 +91,14 @@ def confirm_and_remove(kube: KubeApi, suspects: list[LostStep]) -> list[LostStep
         if not suspects:
             break
     for step in suspects:
-        with suppress(NotFound, Conflict):
-            kube.delete("pods", step.pod, grace_seconds=0, uid=step.uid)
+        _remove(kube, step)
     return suspects
+
+
+def _remove(kube: KubeApi, step: LostStep) -> None:
+    # While a result is incomplete, Argo 4.1 creates the same pod again, whatever its retryStrategy says
+    # (`NodeStatus.Fulfilled`). A drill would then start a second time instead of being rolled back.
+    with suppress(NotFound):  # The step had not started.
+        kube.label("workflowtaskresults", step.result, {_OUTPUTS_COMPLETED: "true"})
+    with suppress(NotFound, Conflict):
+        kube.delete("pods", step.pod, grace_seconds=0, uid=step.uid)

@@ -220,3 +220,4 @@ def test_lost_node_of_failover_drill(loss, platform, subject):
         loss.wait_for_event(step, "fault-injected")
         loss.cut()
         wait_for_retry_or_rollback(loss, subject, run)
+        assert not loss.steps(run, "drill-measure"), "Argo has started the drill again"

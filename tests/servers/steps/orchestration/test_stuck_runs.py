@@ -97,6 +97,17 @@ def test_step_survives_if_its_node_returns(kube, silent_for, returns_after):
     assert pods(kube) == ["restore"]
 
 
+def test_result_is_completed_before_the_pod_is_deleted(kube, monkeypatch):
+    """The local engine ignores WorkflowTaskResults. `make e2e` shows that Argo then follows its retry rules."""
+    add_step(kube, "drill", silent_for=90)
+    kube.annotate("pods", "drill", {"workflows.argoproj.io/node-id": "drill-123"})
+    labelled = []
+    monkeypatch.setattr(kube, "label", lambda *arguments: labelled.append((*arguments, pods(kube))))
+    remove_lost_steps(kube)
+    completed = {"workflows.argoproj.io/report-outputs-completed": "true"}
+    assert labelled == [("workflowtaskresults", "drill-123", completed, ["drill"])]
+
+
 def test_queued_repair_removes_a_step_that_is_lost_later(kube):
     add_step(kube, "restart", **HOLDING)
     add_run(kube, "repair", **QUEUED)
