@@ -21,6 +21,7 @@ from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.cluster.operations.dead_sessions import end_dead_sessions
 from steps.cluster.state.cluster_set import require_writable
+from steps.cluster.state.lost_quorum import make_way_for_repair
 from steps.cluster.state.replication_wait import wait_for_members
 from steps.cluster.state.topology import Topology, read_topology, server_addresses
 from steps.core.advice import check_cluster, offer
@@ -94,6 +95,7 @@ def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds
 
     Raises:
         Temporary: There is no writable primary after `seconds`.
+        StepError: A lost node has cost the quorum.
     """
     if own_pod() and SCRATCH_LABEL in kube.cluster(cluster).labels:
         end_dead_sessions(kube, cluster)  # At its start, a step does this only for the cluster in its options.
@@ -107,5 +109,6 @@ def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds
         if primary is not None and own is not None and own.writable:
             return primary.address
         if not attempts.expired:
+            make_way_for_repair(kube, cluster)
             log("primary-awaited", group=topology.summary())
     raise Temporary(f"{cluster} has no primary that accepts writes: {topology.summary()}. Run check-cluster.")

@@ -44,6 +44,7 @@ from steps.cluster.operations.standby_fence import changing_standby
 from steps.cluster.operations.switching.pending import wait_for_group_action
 from steps.cluster.operations.switching.review import review_switch
 from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.lost_quorum import make_way_for_repair
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.advice import Advice, offer_only
 from steps.core.declare import TargetOptions
@@ -276,6 +277,8 @@ class Change(ABC, Generic[Options, Outputs, Found]):
         """Read what earlier attempts did, and wait for a switch that one of them has left running."""
         if not self.interrupted:
             return
+        if self.declaration.name != "repair-cluster":
+            make_way_for_repair(self.kube, self.cluster)
         with self._history_store.updating() as history:
             last_seen = history.updated or datetime.fromisoformat(self.interrupted.since).timestamp()
             history.interruptions.append(max(0.0, time.time() - last_seen))

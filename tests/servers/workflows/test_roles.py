@@ -204,6 +204,7 @@ ACCOUNTS_BY_MODULE = {
     "cluster/operations/creation/rejection.py": [RUNBOOKS],
     "runbooks/set_config/restart.py": [CONFIG, REAP],
     "runbooks/set_config/rollback.py": [CONFIG, REAP],
+    "cluster/state/lost_quorum.py": [RUNBOOKS, CONFIG, UPGRADES, REBUILDS, VERIFICATIONS, SET_RESOURCES],
     "cluster/state/topology.py": [
         RUNBOOKS,
         BACKUPS,

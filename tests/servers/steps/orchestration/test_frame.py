@@ -19,6 +19,8 @@ from steps.core.polling import use_clock
 from steps.core.runbook import BACKUP, REPAIR, Declaration
 from steps.orchestration.frame.change import Change, Plan
 from tests.help.backups.scratch import workflow
+from tests.help.cluster.step_pods import create_pod, pod_on, running_status
+from tests.help.local.apiserver import object_of
 from tests.help.runbooks.reap import kube as kube  # Imported as a pytest fixture.
 from tests.help.waiting import FastClock
 
@@ -140,6 +142,20 @@ def test_failure_is_rolled_back(kube, run, phase):
     assert "check-cluster" in result.outputs.pop("next")
     assert result.outputs == {"summary": "The cluster is red."}
     assert holders(kube) == []
+
+
+def test_retry_leaves_the_mutex_to_a_repair_if_a_lost_node_has_cost_the_quorum(kube, run):
+    FAILURES["apply"] = Temporary("The node is lost.")
+    assert run().exit_code == 75
+    FAILURES.clear()
+    kube.create("secrets", object_of("Secret", kube.cluster("demo").root_secret, stringData={"rootPassword": "x"}))
+    server = pod_on("n3", "demo-2", running_status(silent_for=90))
+    server["metadata"]["labels"] = {"mysql.oracle.com/cluster": "demo", "component": "mysqld"}
+    create_pod(kube, server)
+    result = run()
+    assert result.exit_code == 1 and "the node of demo-2 is lost" in result.stderr
+    assert holders(kube) == [RUN]
+    assert list(result.outputs) == ["next"], "the exit handler must not be skipped"
 
 
 def test_retry_resumes_with_the_state_of_the_first_plan(kube, run):
