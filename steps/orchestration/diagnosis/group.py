@@ -149,7 +149,7 @@ def _wait_or_bring_back(survey: Survey, pods: list[str], resources: Resources, n
     action = "Remove that cause without deleting a volume"
     if nodes := sorted({node for pod, node in resources.lost_nodes.items() if pod in pods}):
         action = (
-            f"Bring back the node {join_names(nodes)}. If that is impossible, power off its machine and then delete "
-            "its Node object. Do not delete a server's pod by force"
+            f"Do not delete a server's pod by force. Bring back the node {join_names(nodes)}, or power off its "
+            "machine and delete its Node object"
         )
     return [then_check(action, f"{'; '.join(reasons)}.", survey.cluster, namespace)] if reasons else []

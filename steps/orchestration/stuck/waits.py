@@ -14,13 +14,13 @@ from steps.orchestration.stuck.lost import LostStep
 
 def awaited_locks(run: Object) -> set[str]:
     """Return Argo's keys of the locks for which a run waits."""
-    # Argo leaves a lock under `waiting` after the run has acquired it, so the nodes decide.
     if is_over(run):
         return set()
-    if phase_of(run) == "Pending":
-        return _locks(run, "waiting") - _locks(run, "holding")
     pending = [node for node in nodes_of(run).values() if node.get("phase") == "Pending"]
-    return {lookup(node, "synchronizationStatus", "waiting") for node in pending} - {None, ""}
+    of_steps = {lookup(node, "synchronizationStatus", "waiting") for node in pending} - {None, ""}
+    of_run = _locks(run, "waiting") if phase_of(run) == "Pending" else set()
+    # Argo 4.1 can still show a lock as awaited after the run has acquired it.
+    return (of_steps | of_run) - _locks(run, "holding")
 
 
 def _locks(run: Object, state: str) -> set[str]:

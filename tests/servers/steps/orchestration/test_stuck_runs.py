@@ -116,7 +116,7 @@ def test_queued_repair_removes_a_step_that_is_lost_later(kube):
         if pods(kube):
             kube.patch("pods", "restart", {"status": running_status(90)}, subresource="status")
         else:
-            kube.patch("workflows", "repair", {"status": {"nodes": {"a": {"phase": "Running"}}}})
+            kube.patch("workflows", "repair", {"status": HOLDING})  # Argo leaves its node as it was.
 
     with while_sleeping(control):
         repair_lost_steps.function(namespace="tiphys", workflow="repair")

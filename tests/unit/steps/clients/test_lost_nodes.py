@@ -54,4 +54,4 @@ def test_terminating_server_with_a_closed_gate_gets_advice_about_its_node():
     resources = Resources(absent={"shop-2": reason}, lost_nodes={"shop-2": "n3"})
     plan = Plan(situation="", outsiders=(Outsider(pod="shop-2", reason="no response"),))
     [advice] = outsider_advice(Survey(cluster="shop", pods={}, servers={}), plan, resources, "team")
-    assert advice.manual.startswith("Bring back the node n3.")
+    assert "Bring back the node n3," in advice.manual
