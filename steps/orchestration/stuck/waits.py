@@ -16,11 +16,11 @@ def awaited_locks(run: Object) -> set[str]:
     """Return Argo's keys of the locks for which a run waits."""
     if is_over(run):
         return set()
-    pending = [node for node in nodes_of(run).values() if node.get("phase") == "Pending"]
+    # Argo 4.1 leaves a Retry node Pending, with the lock that it waited for, even after its attempt has ended.
+    pending = [node for node in nodes_of(run).values() if node.get("phase") == "Pending" and not node.get("children")]
     of_steps = {lookup(node, "synchronizationStatus", "waiting") for node in pending} - {None, ""}
     of_run = _locks(run, "waiting") if phase_of(run) == "Pending" else set()
-    # Argo 4.1 can still show a lock as awaited after the run has acquired it.
-    return (of_steps | of_run) - _locks(run, "holding")
+    return of_steps | of_run
 
 
 def _locks(run: Object, state: str) -> set[str]:

@@ -30,6 +30,8 @@ pytestmark = pytest.mark.usefixtures("fast_clock")
 MUTEX = "tiphys/Mutex/change-shop"
 HOLDING = {"synchronization": {"mutex": {"holding": [{"mutex": MUTEX, "holder": "tiphys/restart"}]}}}
 QUEUED = {"nodes": {"a": {"id": "a", "type": "Steps", "phase": "Pending", "synchronizationStatus": {"waiting": MUTEX}}}}
+STARTED = {"nodes": {"a": {"children": ["b"]}, "b": {"id": "b", "type": "Pod", "phase": "Succeeded"}}}
+"""The patch for a queued run whose step has run. Argo 4.1.2 leaves the waiting node Pending."""
 EXPLANATION = "waits for the lock change-shop, held by restart (its node n3 is lost)"
 
 
@@ -66,7 +68,7 @@ def while_sleeping(action):
     class Clock(FastClock):
         def sleep(self, seconds):
             super().sleep(seconds)
-            assert self.skipped < 3600, "the wait does not end"
+            assert self.skipped < 300, "the wait does not end"
             action(self.skipped)
 
     return use_clock(Clock())
@@ -116,7 +118,7 @@ def test_queued_repair_removes_a_step_that_is_lost_later(kube):
         if pods(kube):
             kube.patch("pods", "restart", {"status": running_status(90)}, subresource="status")
         else:
-            kube.patch("workflows", "repair", {"status": HOLDING})  # Argo leaves its node as it was.
+            kube.patch("workflows", "repair", {"status": STARTED})
 
     with while_sleeping(control):
         repair_lost_steps.function(namespace="tiphys", workflow="repair")
@@ -152,6 +154,8 @@ def test_every_view_names_the_holder_and_its_lost_node(kube, tiphys):
     assert [(each.level, each.text) for each in doctor.check(Kube(Cluster(address(None, None)), "tiphys"))] == expected
     assert EXPLANATION in tiphys("runs").stdout
     assert EXPLANATION in " ".join(tiphys("wait", "repair", "--timeout", "1").stderr.split())
+    kube.patch("workflows", "repair", {"status": STARTED})
+    assert EXPLANATION not in tiphys("runs").stdout
 
 
 @pytest.mark.parametrize("command", ["stop", "terminate"])
