@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
-from hera.workflows.models import ContinueOn, LifecycleHook, Parameter
 
-from steps.runbooks.repair_cluster.lost_steps import repair_lost_steps
-from steps.runbooks.repair_cluster.runbook import RUNBOOK
 from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
 from workflows.building.approval import approval_of, call_preflight
 from workflows.building.containers import call, container, output_of
-from workflows.building.locks import dry_run_expression
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import READING
 
@@ -43,15 +39,4 @@ def build() -> WorkflowTemplate:
         with Steps(name="repair"):
             proceeds = call_preflight(repair_preflight, preflight, approval)
             call(repair_cluster, repair, when=proceeds, values={PLANNED: output_of(repair_preflight, PLANNED)})
-        template.hooks = {"lost-steps": _lost_steps_hook(parameters)}
     return template
-
-
-def _lost_steps_hook(parameters: list[Parameter]) -> LifecycleHook:
-    """Add the templates of a hook that starts with the run. A hook takes no lock, and does not delay the repair."""
-    remove = container(repair_lost_steps, retry_when=None)
-    remove.service_account_name = "tiphys-schedules"
-    with Steps(name="lost-steps-hook") as steps:
-        call(repair_lost_steps, remove).continue_on = ContinueOn(failed=True, error=True)
-    is_dry = dry_run_expression(RUNBOOK, parameters)
-    return LifecycleHook(template=steps.name, expression=f"workflow.status == 'Running' && !({is_dry})")

@@ -445,7 +445,7 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["workflows"]
     verbs: ["get", "list", "create", "delete"]
-  # schedule-binlogs and repair-cluster delete the pods of steps on lost nodes.
+  # schedule-binlogs deletes the pods of steps on lost nodes.
   - apiGroups: [""]
     resources: ["pods"]
     verbs: ["list", "delete"]

@@ -87,7 +87,7 @@ def working_steps(workflow: Object, steps: list[Row]) -> list[Row]:
     for row, following in zip_longest(steps, steps[1:]):
         is_group = following is not None and following.depth > row.depth and not row.pod
         is_skipped = row.phase in ("Skipped", "Omitted")
-        is_quiet = row.name in (NOTIFY, workflows.WHILE_QUEUED, "onExit") and row.phase not in FAILED
+        is_quiet = row.name in (NOTIFY, "onExit") and row.phase not in FAILED
         if not (is_group or is_skipped or is_quiet):
             working.append(replace(row, depth=int(row.name != workflow["metadata"]["name"])))
     return working

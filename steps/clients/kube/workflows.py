@@ -29,9 +29,6 @@ WORKFLOW_LABEL = "workflows.argoproj.io/workflow"
 CRON_LABEL = "workflows.argoproj.io/cron-workflow"
 """Label with the name of the CronWorkflow that started a run."""
 
-WHILE_QUEUED = "repair-lost-steps"
-"""The only step that runs while its run waits for a lock. It does not change the cluster."""
-
 INSTANCE_LABEL = "workflows.argoproj.io/controller-instanceid"
 """Label that assigns a Workflow to the Argo controller with that instance ID.
 
@@ -71,8 +68,7 @@ def has_not_started(workflow: Object) -> bool:
     nodes = nodes_of(workflow).values()
     if not nodes:
         return phase_of(workflow) in ("", "Pending")
-    pods = [node for node in nodes if node.get("type") == "Pod" and node.get("templateName") != WHILE_QUEUED]
-    has_pods = not all(map(_waits_for_lock, pods))
+    has_pods = any(node.get("type") == "Pod" and not _waits_for_lock(node) for node in nodes)
     return any(map(_waits_for_lock, nodes)) and not has_pods and not is_over(workflow)
 
 

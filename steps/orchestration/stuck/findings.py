@@ -43,7 +43,9 @@ def check_runs(kube: KubeApi, cluster: str = "") -> list[Finding]:
 
 
 def _lost(seen: str) -> Finding:
-    advice = Advice(reason=f"{sentence(seen)} The schedules will replace it, or you can do that now.", runbook="reap-once")
+    advice = Advice(
+        reason=f"{sentence(seen)} The schedules will replace it, or you can do that now.", runbook="reap-once"
+    )
     return Finding(CHECK, WARNING, seen, _IMPACT, advice=[advice])
 
 

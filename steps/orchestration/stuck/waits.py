@@ -16,8 +16,8 @@ def awaited_locks(run: Object) -> set[str]:
     """Return Argo's keys of the locks for which a run waits."""
     if is_over(run):
         return set()
-    # Argo 4.1 leaves a Retry node Pending, with the lock that it waited for, even after its attempt has ended.
-    pending = [node for node in nodes_of(run).values() if node.get("phase") == "Pending" and not node.get("children")]
+    # Argo 4.1 leaves a lock in the run's list `waiting` after acquiring it, so a started run's nodes decide.
+    pending = [node for node in nodes_of(run).values() if node.get("phase") == "Pending"]
     of_steps = {lookup(node, "synchronizationStatus", "waiting") for node in pending} - {None, ""}
     of_run = _locks(run, "waiting") if phase_of(run) == "Pending" else set()
     return of_steps | of_run

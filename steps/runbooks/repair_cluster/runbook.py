@@ -24,10 +24,6 @@ STEPS = {
         "steps.runbooks.repair_cluster.step:repair_cluster",
         "Bring back a cluster that is down or has lost its quorum.",
     ),
-    "repair-lost-steps": (
-        "steps.runbooks.repair_cluster.lost_steps:repair_lost_steps",
-        "Remove steps on lost nodes while a repair is queued.",
-    ),
     "repair-preflight": (
         "steps.runbooks.repair_cluster.step:repair_preflight",
         "Check that a cluster can be repaired safely.",

@@ -94,7 +94,6 @@ ACCOUNTS_BY_MODULE = {
     "orchestration/stuck/findings.py": [RUNBOOKS],
     "orchestration/stuck/hung.py": [RUNBOOKS, REAP],
     "orchestration/stuck/lost.py": [SCHEDULES, REAP],
-    "runbooks/repair_cluster/lost_steps.py": [SCHEDULES],
     "orchestration/schedules/idle.py": [SCHEDULES, REAP],
     "runbooks/backup/step.py": [BACKUPS, UPGRADES],
     "backups/catalog/foreign_dumps.py": [RUNBOOKS],

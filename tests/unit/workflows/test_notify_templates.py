@@ -28,9 +28,7 @@ def test_every_template_notifies_and_no_hook_precedes_an_exit_handler():
         spec = manifest["spec"]
         templates = {template["name"]: template for template in spec["templates"]}
         if "onExit" in spec:
-            # The hook of a repair ends when the run leaves the queue, which is before it has anything to undo.
-            assert list(spec.get("hooks", {})) == (["lost-steps"] if name == "repair-cluster" else [])
-            assert templates[spec["onExit"]]["steps"][-1][0]["name"] == "tiphys-notify"
+            assert "hooks" not in spec and templates[spec["onExit"]]["steps"][-1][0]["name"] == "tiphys-notify"
         else:
             assert ("hooks" in spec) == (name != "notify-test")
 

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from eventsources.triggerable import APPLICATION, BRAKES, INTERNAL_LABEL, LOSSES, triggerable
-from steps.clients.kube.workflows import WHILE_QUEUED, has_not_started, lock_wait_message, resume_patch, suspended_nodes
+from steps.clients.kube.workflows import has_not_started, lock_wait_message, resume_patch, suspended_nodes
 from steps.core.runbook import Declaration, Disruption, declarations, lock_owner, priority_of
 from steps.drills.faults.registry import FAULTS
 from steps.orchestration.stuck.waits import why_waiting
@@ -54,7 +54,7 @@ class Run(Play):
         workflow = {"kind": "Workflow", "metadata": metadata, "spec": spec | priority_of(template), "status": stored}
         super().__init__(world, workflow)
         self.script = lambda node, pod: (
-            End(outputs=self.outputs) if node.endswith(("preflight(0)", "notify(0)", "lost-steps(0)")) else None
+            End(outputs=self.outputs) if node.endswith(("preflight(0)", "notify(0)")) else None
         )
         assert not self.go().ended, self.status["message"]
         stored[STORED_SPEC] = self.status[STORED_SPEC]
@@ -243,7 +243,6 @@ def test_queued_run_counts_as_not_started(name: str) -> None:
     assert not has_not_started(first.workflow)
     assert has_not_started(queued.workflow)
     assert why_waiting(queued.workflow, [first.workflow], []).endswith(f"held by {first.workflow['metadata']['name']}")
-    assert any(WHILE_QUEUED in node for node in queued.phases()) == (name == "repair-cluster")
     assert "Waiting for" in (lock_wait_message(queued.workflow) or queued.status["message"])
     first.finish()
     assert queued.works and not has_not_started(queued.workflow)

@@ -7,7 +7,8 @@ Intentional differences from Argo:
 
 - Values are substituted only once (see :mod:`tiphys.local.engine.substitute`).
 - The exit handler starts, and the workflow completes, only after all of the workflow's pods have finished.
-- The only lifecycle hooks besides `exit` are `notify`, `auto-repair` and `lost-steps`.
+- The only lifecycle hooks besides `exit` are `notify` and `auto-repair`. Their expressions are evaluated only after the
+  entrypoint has ended.
 - A workflow that is terminated while it waits for a lock fails immediately.
 """
 
@@ -159,11 +160,10 @@ def _operate(run: Run) -> None:  # noqa: C901
     except ParallelismReached:
         return
     if not fulfilled(entry) or not settled(run):
-        _hooks_finished(run)  # Argo also evaluates the hooks while the workflow is running.
         return
     verdict = {"Failed": "Failed", "Error": "Error"}.get(entry["phase"], "Succeeded")
     run.globals["workflow.status"] = verdict
-    if not _hooks_finished(run):
+    if [hook for hook in run.spec.get("hooks") or {} if hook != "exit" and not _hook_finished(run, hook)]:
         return
     handler = _exit_handler(run)
     if handler is not None and not (fulfilled(handler) and settled(run)):
@@ -176,11 +176,6 @@ def _operate(run: Run) -> None:  # noqa: C901
     elif handler is not None and failed(handler) and verdict == "Succeeded":
         verdict, message = handler["phase"], handler.get("message", "")
     _end(run.workflow, verdict, message, run.now)
-
-
-def _hooks_finished(run: Run) -> bool:
-    results = [_hook_finished(run, key) for key in run.spec.get("hooks") or {} if key != "exit"]
-    return all(results)
 
 
 def _hook_finished(run: Run, key: str) -> bool:

@@ -126,7 +126,6 @@ _SPEC = {
         "exit": {"template": TEXT, "templateRef": _TEMPLATE_REF, "arguments": _ARGUMENTS},
         "notify": {"template": NAME, "expression": NAME},
         "auto-repair": {"template": NAME, "expression": NAME},
-        "lost-steps": {"template": NAME, "expression": NAME},
     },
     "activeDeadlineSeconds": ANY,
     "parallelism": ANY,

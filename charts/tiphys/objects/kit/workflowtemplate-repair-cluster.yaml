@@ -44,10 +44,6 @@ spec:
   artifactGC:
     strategy: Never
   entrypoint: repair
-  hooks:
-    lost-steps:
-      expression: workflow.status == 'Running' && !(lower(trim(workflow.parameters['dry-run'])) in ['true', 't', 'yes', 'y', 'on', '1', ''])
-      template: lost-steps-hook
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -720,85 +716,6 @@ spec:
                   value: '{{steps.repair-preflight.outputs.parameters.kept-gtids}}'
             template: repair-repair-cluster-run
             when: '{{steps.repair-preflight.outputs.parameters.go}} == true'
-    - metadata:
-        annotations:
-          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
-          karpenter.sh/do-not-disrupt: "true"
-          tiphys.dev/size: steps
-        labels:
-          app.kubernetes.io/part-of: tiphys
-      name: repair-lost-steps
-      activeDeadlineSeconds: 315360000
-      automountServiceAccountToken: true
-      container:
-        args:
-          - "--namespace={{workflow.namespace}}"
-          - "--workflow={{workflow.name}}"
-        command:
-          - step
-          - repair-lost-steps
-        env:
-          - name: TIPHYS_WORKFLOW
-            value: '{{workflow.name}}'
-          - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
-          - name: TIPHYS_POD_NAMESPACE
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.namespace
-          - name: TIPHYS_POD_NAME
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.name
-          - name: TIPHYS_POD_UID
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.uid
-        image: '@IMAGE@'
-        resources:
-          limits:
-            cpu: "1"
-            memory: "512Mi"
-          requests:
-            cpu: "50m"
-            memory: "128Mi"
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-              - ALL
-          readOnlyRootFilesystem: true
-          runAsNonRoot: true
-        volumeMounts:
-          - name: tiphys-scratch
-            mountPath: /tmp
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      serviceAccountName: tiphys-schedules
-      timeout: "87600h"
-    - name: lost-steps-hook
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: repair-lost-steps
-            continueOn:
-              error: true
-              failed: true
-            template: repair-lost-steps
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

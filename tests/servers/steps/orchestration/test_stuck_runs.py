@@ -13,7 +13,6 @@ from steps.core.registry import steps_of
 from steps.orchestration.stuck.findings import check_runs
 from steps.orchestration.stuck.lost import remove_lost_steps
 from steps.runbooks.reap.step import reap
-from steps.runbooks.repair_cluster.lost_steps import repair_lost_steps
 from steps.runbooks.schedule_binlogs.step import schedule_binlogs
 from tests.help.cluster.step_pods import ago, create_pod, pod_on, running_status
 from tests.help.drills.journal import make_book
@@ -30,8 +29,11 @@ pytestmark = pytest.mark.usefixtures("fast_clock")
 MUTEX = "tiphys/Mutex/change-shop"
 HOLDING = {"synchronization": {"mutex": {"holding": [{"mutex": MUTEX, "holder": "tiphys/restart"}]}}}
 QUEUED = {"nodes": {"a": {"id": "a", "type": "Steps", "phase": "Pending", "synchronizationStatus": {"waiting": MUTEX}}}}
-STARTED = {"nodes": {"a": {"children": ["b"]}, "b": {"id": "b", "type": "Pod", "phase": "Succeeded"}}}
-"""The patch for a queued run whose step has run. Argo 4.1.2 leaves the waiting node Pending."""
+STARTED = {
+    "nodes": {"a": {"phase": "Succeeded"}},
+    "synchronization": {"mutex": {"waiting": [{"mutex": MUTEX, "holder": "tiphys/restart"}]}},
+}
+"""The patch for a queued run whose step has run. Argo 4.1.2 leaves the lock under `waiting`."""
 EXPLANATION = "waits for the lock change-shop, held by restart (its node n3 is lost)"
 
 
@@ -108,21 +110,6 @@ def test_result_is_completed_before_the_pod_is_deleted(kube, monkeypatch):
     remove_lost_steps(kube)
     completed = {"workflows.argoproj.io/report-outputs-completed": "true"}
     assert labelled == [("workflowtaskresults", "drill-123", completed, ["drill"])]
-
-
-def test_queued_repair_removes_a_step_that_is_lost_later(kube):
-    add_step(kube, "restart", **HOLDING)
-    add_run(kube, "repair", **QUEUED)
-
-    def control(_seconds):
-        if pods(kube):
-            kube.patch("pods", "restart", {"status": running_status(90)}, subresource="status")
-        else:
-            kube.patch("workflows", "repair", {"status": STARTED})
-
-    with while_sleeping(control):
-        repair_lost_steps.function(namespace="tiphys", workflow="repair")
-    assert pods(kube) == []
 
 
 def test_scheduler_replaces_its_lost_predecessor_and_waits_for_its_end(kube, monkeypatch):
