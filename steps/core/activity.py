@@ -1,4 +1,4 @@
-"""Records whether a step is working, so that a slow step can be told from one that hangs."""
+"""Records whether a step is working, which distinguishes a slow step from one that hangs."""
 
 from __future__ import annotations
 

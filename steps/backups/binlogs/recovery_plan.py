@@ -47,7 +47,7 @@ class NotArchivedYet(Refused):
 
 
 class UncertainTime(Refused):
-    """The commit times do not tell where the target is. `doubt` has the commits that may be on either side of it."""
+    """The commit times do not show where the target is. `doubt` has the commits that may be on either side of it."""
 
     doubt: Doubt
 

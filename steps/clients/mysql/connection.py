@@ -272,7 +272,7 @@ class Credentials:
         eventual: Whether sessions use the consistency level EVENTUAL. At other levels, statements wait on a new primary
             that has a backlog, or fail on a member without a quorum.
         waits_if_full: Whether to wait briefly for the connection that a full server reserves for administrators.
-        cluster_uid: UID of the account's InnoDBCluster, if the step's pod is in the same namespace. It tells the other
+        cluster_uid: UID of the account's InnoDBCluster, if the step's pod is in the same namespace. It shows the other
             steps of that cluster that they can see the pod, so they may end its sessions once it is gone. For the
             source of a move, it is the UID of the Secret.
     """

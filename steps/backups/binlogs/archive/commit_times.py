@@ -61,7 +61,7 @@ def steps_back(previous: Piece, piece: Piece) -> bool:
 
 
 def is_misdated(piece: Piece, now: datetime) -> bool:
-    """Return whether `newest` does not tell when a piece was committed."""
+    """Return whether `newest` does not show when a piece was committed."""
     return is_ahead(piece.newest, min(own_time(piece), now))
 
 
@@ -109,7 +109,7 @@ def decisive_pieces(pieces: Iterable[Piece], until: datetime, before: Snapshot) 
 def find_stop(
     commits: Iterable[Commit], until: datetime, before: Snapshot, after: Iterable[Snapshot]
 ) -> Commit | Doubt | None:
-    """Return the first commit after `until`, None if there is none, or a `Doubt` if the times do not tell.
+    """Return the first commit after `until`, None if there is none, or a `Doubt` if the times are ambiguous.
 
     Args:
         commits: In the order of the binlog.
