@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import random
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -241,7 +242,7 @@ def test_wait_for_primary_skips_unreachable_and_read_only_primaries(monkeypatch:
     )
     monkeypatch.setattr("steps.backups.restoring.primary.read_topology", lambda *_, **__: next(seen))
     monkeypatch.setattr("steps.backups.restoring.primary.require_writable", lambda *_: None)
-    kube: Any = None
+    kube: Any = SimpleNamespace(servers=lambda _: [])
     assert wait_for_primary(kube, "demo", Credentials("root", "x")) == "127.98.0.9"
     with pytest.raises(Temporary, match="no primary that accepts writes"):
         wait_for_primary(kube, "demo", Credentials("root", "x"), seconds=-1)
