@@ -312,6 +312,10 @@ rules:
   - apiGroups: [""]
     resources: ["pods/exec"]
     verbs: ["get", "create"]
+  # The log shows whether a scratch server has crashed because its volume was full.
+  - apiGroups: [""]
+    resources: ["pods/log"]
+    verbs: ["get"]
   # Patch annotates a scratch server that restarted during the replay, so that the operator retries.
   - apiGroups: [""]
     resources: ["pods"]

@@ -140,8 +140,8 @@ def _read_server_log(kube: Kube, pod: Object, now: datetime, *, is_needed: bool)
         last_exit = {}
     if not is_needed or container is None:
         return _ServerLog(last_exit, [], has_conflict=False)
-    errors = _errors(kube, name_of(pod), previous=not current_exit) if last_exit else []
-    current_errors = _errors(kube, name_of(pod), previous=False)
+    errors = logged_errors(kube, name_of(pod), previous=not current_exit) if last_exit else []
+    current_errors = logged_errors(kube, name_of(pod), previous=False)
     has_conflict = any(map(_CONFLICT.search, [*(errors or ()), *(current_errors or ())]))
     return _ServerLog(last_exit, errors, has_conflict)
 
@@ -182,7 +182,7 @@ def _unfinished_memory_change(cluster: Cluster, pods: list[Object]) -> list[Find
     return [Finding("memory", WARNING, seen, "the others may be killed", advice=advice)]
 
 
-def _errors(kube: Kube, pod: str, *, previous: bool) -> list[str] | None:
+def logged_errors(kube: Kube, pod: str, *, previous: bool) -> list[str] | None:
     """Return the errors and InnoDB's messages at the end of a server's log, or None if the step may not read it."""
     try:
         text = kube.log(pod, CONTAINER, lines=LOG_LINES, previous=previous)

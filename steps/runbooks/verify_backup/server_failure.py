@@ -11,6 +11,7 @@ from steps.backups.scratch.records import VerificationRequest, now, seconds_betw
 from steps.backups.scratch.spec import scratch_profiles
 from steps.clients.kube.api import Object
 from steps.clients.kube.lost_nodes import is_on_lost_node
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.health.storage import resize_advice
@@ -19,10 +20,12 @@ from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.operator.data_volumes import size_in_spec
 from steps.cluster.model.operator.server_container import crash_count, was_killed, was_oom_killed
 from steps.cluster.model.resource import Cluster
+from steps.cluster.state.facts.outage import DISK_FULL
 from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import CRASH_LOOP_RESTARTS
 from steps.core.advice import Advice, manual
 from steps.core.errors import Incomplete, StepError, Temporary, TimedOut, VerdictInvalid
+from steps.orchestration.diagnosis.resources import logged_errors
 
 _WRITE_ERRORS = frozenset({3, 1004, 1021, 1026, 1030, 1114, 1598, 1878, 3675, 3873})
 _MEMORY_ERRORS = frozenset({5, 1037, 1038, 1041, 1135, 1206, 3015, 3044, 3950, 3985, 4081, 4082})
@@ -86,6 +89,8 @@ def watching_server(kube: Kube, request: VerificationRequest, since: str) -> Ite
     def check(error: StepError) -> None:
         pods = kube.servers(request.scratch)
         failure = server_failure(error, set(_raised(kube, request.scratch, pods, since)), pods)
+        if any(_has_crashed_for_space(kube, pod) for pod in pods):
+            failure = Failure.DISK
         if failure is None:
             return
         reason = f"The scratch cluster {failure}, which says nothing about {request.backup}."
@@ -101,6 +106,14 @@ def watching_server(kube: Kube, request: VerificationRequest, since: str) -> Ite
         if not isinstance(error, VerdictInvalid):
             check(error)
         raise
+
+
+def _has_crashed_for_space(kube: Kube, pod: Object) -> bool:
+    """Search the log, because a server that has crashed no longer has the counters of its errors."""
+    if not crash_count(pod) or is_on_lost_node(pod):
+        return False
+    logs = (logged_errors(kube, name_of(pod), previous=previous) or [] for previous in (True, False))
+    return any(DISK_FULL.search(line) for errors in logs for line in errors)
 
 
 def _raised(kube: Kube, scratch: str, pods: list[Object], since: str) -> Iterator[int]:

@@ -49,6 +49,12 @@ rules:
   - apiGroups:
       - ''
     resources:
+      - pods/log
+    verbs:
+      - get
+  - apiGroups:
+      - ''
+    resources:
       - pods
     verbs:
       - list

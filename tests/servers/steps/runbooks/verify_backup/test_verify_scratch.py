@@ -19,7 +19,7 @@ from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator.data_volumes import size_in_spec, size_request
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.core.errors import Refused, Temporary, VerdictInvalid
+from steps.core.errors import Refused, Temporary, TimedOut, VerdictInvalid
 from steps.core.parameters import CLUSTER_NAME
 from steps.runbooks.reap import step as reaping
 from steps.runbooks.reap.step import reap
@@ -256,6 +256,23 @@ def test_scratch_volume_follows_the_largest_claim_and_advises_more_when_full(kub
         raise TransactionRefused("a:1", 1114, "The table is full")
     advice = caught.value.advice[0]
     assert (advice.runbook, advice.parameters) == ("resize-storage", {"cluster": "demo", "storage": "100Gi"})
+
+
+def test_crash_loop_counts_against_the_backup_unless_the_volume_is_full(kube: Kube, monkeypatch) -> None:
+    create_or_resume(kube, order(), "verify-1")
+    status = {"name": "mysql", "restartCount": 5, "lastState": {"terminated": {"exitCode": 2}}}
+    pod = {"metadata": {"name": "scratch-0"}, "status": {"containerStatuses": [status]}}
+    monkeypatch.setattr(kube, "servers", lambda _: [pod])
+
+    monkeypatch.setattr(kube, "log", lambda *_, **__: "[ERROR] [MY-011906] [InnoDB] Database page corruption on disk")
+    with pytest.raises(TimedOut), watching_server(kube, order(), ""):
+        raise TimedOut("The server has not started.")
+
+    full = "[ERROR] [MY-012592] [InnoDB] Operating system error number 28 in a file operation."
+    monkeypatch.setattr(kube, "log", lambda *_, previous, **__: full if previous else "")
+    with pytest.raises(VerdictInvalid) as caught, watching_server(kube, order(), ""):
+        raise TimedOut("The server has not started.")
+    assert caught.value.advice[0].runbook == "resize-storage"
 
 
 def test_check_reports_only_claims_that_have_really_grown() -> None:
