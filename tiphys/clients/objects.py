@@ -8,7 +8,6 @@ import json
 import signal
 import sys
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -17,6 +16,7 @@ from urllib.parse import quote
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.bodies import access_review, delete_options, without_empty
+from steps.core import polling
 from tiphys.clients.cluster import Cluster, path_to
 from tiphys.errors import Busy, Conflict, Forbidden, NotFound, ToolError
 
@@ -24,6 +24,8 @@ MANAGER = "tiphys"
 """Field manager name for server-side apply."""
 RETRY_DELAYS = (0.2, 0.5, 1.0, 2.0, 4.0, 8.0)
 """Delay before each retry, in seconds."""
+_RETRY_SECONDS = 30.0
+"""Time after which no retry starts. `Connection` may already have waited as long as the API server asked."""
 APPLY = "application/apply-patch+yaml"
 
 
@@ -79,11 +81,14 @@ class Kube(Cluster):
 
     def call(self, method: str, path: str, body: Object | None = None, **more: Any) -> Object:
         """Send a request, retrying if the API server is busy, as it can be after new CRDs are installed."""
+        deadline = polling.now() + _RETRY_SECONDS
         for pause in RETRY_DELAYS:
             try:
                 return super().call(method, path, body, **more)
             except Busy:
-                time.sleep(pause)
+                if polling.now() > deadline:
+                    raise
+                polling.sleep(pause)
         return super().call(method, path, body, **more)
 
     def resources_of(self, api_version: str) -> list[Resource]:

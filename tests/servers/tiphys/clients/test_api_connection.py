@@ -16,6 +16,7 @@ from tests.help.certificates import Authority
 from tests.help.forward_proxy import forward_proxy
 from tests.help.http_server import Quiet, serving
 from tiphys.clients.cluster import Cluster, address
+from tiphys.clients.objects import Kube
 from tiphys.errors import ToolError
 
 VERSION = "client.authentication.k8s.io/v1"
@@ -168,6 +169,14 @@ def test_request_waits_as_long_as_the_server_asks(server, kube, monkeypatch):
     kube.get("pods", "a")
     kube.create("pods", {"metadata": {"name": "a"}})
     assert pauses == [7, 2, 1, 3]
+
+
+def test_installer_repeats_a_server_error_but_not_a_whole_wait(server, fast_clock):
+    installer = Kube(cli_client(), "n")
+    server.script += [(500, None), (200, None), *[(429, "25")] * 20]
+    installer.get("pods", "a")
+    assert "429" in failure(lambda: installer.get("pods", "a"))
+    assert len(server.requests) == 2 + 3
 
 
 def test_blocked_eviction_and_failed_write_are_not_repeated(server, kube):
