@@ -15,9 +15,9 @@ from functools import partial
 from http import HTTPStatus
 from typing import Any
 from urllib.parse import urlencode, urlsplit
-from urllib.request import getproxies
 
-from steps.clients.proxy import Proxy, proxy_from_environment
+from steps.clients.kube.transport import default_proxy, official_client
+from steps.clients.proxy import Proxy
 from steps.core import fence, polling
 
 CONNECTIONS = 32
@@ -27,8 +27,6 @@ TIMEOUT = (CONNECT_SECONDS, READ_SECONDS)
 """Connect and read timeouts for API requests, in seconds."""
 _BUSY_SECONDS = 60.0
 """Time for which a request is repeated while the API server asks the client to wait."""
-_NO_HOST = "none.invalid"
-"""A value for `no_proxy` that matches nothing. With an empty one, websocket-client would read NO_PROXY again."""
 
 
 class NoAnswer(Exception):
@@ -60,14 +58,14 @@ class Connection:
         renew: Callable[[], Any] | None = None,
     ) -> None:
         self.impersonation = impersonation
-        self._proxy = proxy or _default_proxy(settings)
+        self._proxy = proxy or default_proxy(settings)
         has_repeated_header = len(dict(impersonation)) < len(impersonation)
         if has_repeated_header and self._proxy and str(settings.host).startswith("http://"):
             # Without a tunnel, urllib3 would join the values, and the server would read them as one.
             raise ValueError("several values in as-groups or as-user-extra need an https server if there is a proxy")
         self._renew = renew
         self._renewing = threading.Lock()
-        self._api = _client_for(settings, self._proxy)
+        self._api = official_client(settings, self._proxy, CONNECTIONS)
 
     @property
     def settings(self) -> Any:
@@ -198,7 +196,7 @@ class Connection:
             return False
         with self._renewing:
             if self._api is rejected and (settings := self._renew()):
-                self._api = _client_for(settings, self._proxy)
+                self._api = official_client(settings, self._proxy, CONNECTIONS)
                 rejected.close()
             return self._api is not rejected
 
@@ -243,28 +241,6 @@ def _requested_pause(method: str, path: str, response: Any) -> float | None:
     return max(int(header), 1) if header.isdecimal() else 1
 
 
-def _default_proxy(settings: Any) -> Proxy | None:
-    # The official client has also read the environment, but by other rules than kubectl's.
-    is_from_caller = settings.proxy and settings.proxy not in getproxies().values()
-    return Proxy.parse(settings.proxy, "the proxy") if is_from_caller else proxy_from_environment(str(settings.host))
-
-
-def _client_for(settings: Any, proxy: Proxy | None) -> Any:
-    from kubernetes.client.api_client import ApiClient
-    from urllib3 import make_headers
-
-    settings.retries = False
-    # The default pool size is based on the CPU count and is too small for concurrent evictions.
-    settings.connection_pool_maxsize = CONNECTIONS
-    settings.proxy = proxy.url if proxy else None
-    settings.no_proxy = _NO_HOST if proxy else "*"
-    if proxy and proxy.login:
-        settings.proxy_headers = make_headers(proxy_basic_auth=":".join(proxy.login).encode().decode("latin-1"))
-    api = ApiClient(settings)
-    _check_certificates_as_kubectl_does(api)
-    return api
-
-
 def read_body(answer: Any) -> bytes:
     """Return the body of a response. Raise NoAnswer if the connection breaks before the body is complete."""
     import urllib3.exceptions
@@ -287,30 +263,3 @@ def _causes(error: BaseException | None) -> Iterator[BaseException]:
     while error is not None:
         yield error
         error = next((each for each in (error.__cause__, *error.args) if isinstance(each, BaseException)), None)
-
-
-def _check_certificates_as_kubectl_does(api: Any) -> None:
-    """Verify the API server's certificate no more strictly than kubectl does.
-
-    On Python 3.13 and later, urllib3 rejects certificates that lack extensions required by RFC 5280 (key usage,
-    authority key identifier). Some clusters have such CAs, and all of Kubernetes' own clients accept them.
-    """
-    from urllib3.connection import HTTPSConnection
-    from urllib3.connectionpool import HTTPSConnectionPool
-    from urllib3.util import ssl_
-
-    class ApiConnection(HTTPSConnection):
-        def connect(self) -> None:
-            # Use a separate TLS context for each connection, because urllib3 reloads the certificates on every connect.
-            # OpenSSL corrupts the heap if several threads load certificates into the same context.
-            self.ssl_context = ssl_.create_urllib3_context(cert_reqs=ssl_.resolve_cert_reqs(self.cert_reqs))
-            self.ssl_context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-            if not (self.ca_certs or self.ca_cert_dir or self.ca_cert_data):
-                self.ssl_context.load_default_certs()
-            super().connect()
-
-    class ApiPool(HTTPSConnectionPool):
-        ConnectionCls = ApiConnection
-
-    manager = api.rest_client.pool_manager
-    manager.pool_classes_by_scheme = {**manager.pool_classes_by_scheme, "https": ApiPool}
