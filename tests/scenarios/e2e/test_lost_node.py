@@ -1,6 +1,6 @@
 """Cuts off the node of running steps beside the test application, and reconnects it when the runs have ended."""
 
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 
 import pytest
 
@@ -9,10 +9,11 @@ from steps.clients.kube.workflows import CRON_LABEL
 from steps.clients.mysql.connection import query
 from steps.cluster.state.restores.state import LOCK
 from steps.core import advice
+from steps.core.polling import poll
 from tests.help.application.schema import SCHEMA
 from tests.help.e2e.node_loss import PATIENCE_SECONDS, NodeLoss, patiently
 from tests.help.scenarios.busy_cluster import application_on, wait_for_writes
-from tests.help.scenarios.cluster_health import wait_until_healthy
+from tests.help.scenarios.cluster_health import pending_work
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.shop_writers import connect
 from tests.scenarios.conformance.conformance_cluster import WORK_TABLES
@@ -80,7 +81,7 @@ def surviving(loss, subject, *, loses_primary=False, loses_archiver=False):
 
 
 def check_and_repair(subject):
-    """Follow one check's advice, and return the group if it is then healthy.
+    """Follow one check's advice, and return whether the group is then healthy.
 
     A server that has just returned does not know yet that it was expelled. The advice is then to check again.
     """
@@ -88,9 +89,8 @@ def check_and_repair(subject):
     if repair := advised_repair(platform.run("check-cluster", cluster=subject.name), is_isolated=False):
         print(f"\nFollowing {repair}")
         platform.run_command(repair)
-    with suppress(AssertionError):
-        return wait_until_healthy(platform, subject.name, 30)
-    return None
+    # `wait_until_healthy` would delete the pod of a missing member, which Tiphys has not advised.
+    return any(not pending_work(platform, subject.name) for _ in poll(30, interval=2))
 
 
 def place_primary(loss, subject, on_node):
