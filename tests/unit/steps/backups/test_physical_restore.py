@@ -216,7 +216,9 @@ def test_timeout_counts_against_a_backup_only_if_mysqld_crashes_with_its_data(
     order = record.VerificationRequest("run", "ns", "shop", "b", "s3://b", "full", at, method="physical")
     (tmp_path / "order").write_bytes(record.dump_record(order))
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
-    monkeypatch.setattr("steps.cluster.model.client.connect", lambda _: SimpleNamespace(servers=lambda _: [pod]))
+    log = "[ERROR] [MY-011906] [InnoDB] Database page corruption on disk"
+    kube = SimpleNamespace(servers=lambda _: [pod], log=lambda *_, **__: log)
+    monkeypatch.setattr("steps.cluster.model.client.connect", lambda _: kube)
     monkeypatch.setattr("steps.backups.scratch.load.clone_scratch", lambda *_: wait_for_clone(idle_donor(sent=sent)))
     restored = None
     with suppress(VerdictInvalid):
