@@ -16,6 +16,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
+from email.utils import parsedate_to_datetime
 from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -24,6 +25,7 @@ from urllib.parse import urlsplit
 from steps.clients.proxy import bypasses_proxy
 from steps.clients.s3.prefix import parse_prefix
 from steps.clients.s3.time_limits import time_limits
+from steps.clients.s3.upload import send_small_body_at_once
 from steps.core.errors import BadParameters
 
 SECRET, CONFIG_MAP = "tiphys-s3", "tiphys-settings"
@@ -211,6 +213,7 @@ class Settings:
                 "other than AWS)."
             ) from error
         fence_connections(client)
+        client.meta.events.register("before-call.s3.PutObject", send_small_body_at_once)
         return client
 
 
@@ -225,12 +228,14 @@ def check_key_names(secret: str, values: Mapping[str, str]) -> None:
 
 
 def _parse_timestamp(value: Any) -> Any:
-    """Parse the ISO 8601 times of a listing directly, because botocore's general parser is slow."""
+    """Parse the times of listings and headers directly, because botocore's general parser is slow."""
     from botocore.utils import parse_timestamp
 
-    if isinstance(value, str) and value.endswith("Z"):
-        with suppress(ValueError):
+    with suppress(ValueError):
+        if str(value).endswith("Z"):
             return datetime.fromisoformat(value)
+        if str(value).endswith(" GMT"):
+            return parsedate_to_datetime(value)
     return parse_timestamp(value)
 
 

@@ -25,6 +25,9 @@ Every part except the last must be at least 5 MiB. Cloudflare R2 also requires t
 SEND_BYTES = 256 * 1024
 """Size of the blocks in which a request body is sent. The connection timeout applies to each block."""
 
+SMALL_BYTES = 32 * 1024
+"""Size up to which a body fits into a socket's buffer, so that sending it succeeds even if the server rejects it."""
+
 
 class Sealer(Protocol):
     """Encrypts an object's content during an upload."""
@@ -282,6 +285,13 @@ class RequestBody(io.BytesIO):
 
     def read(self, size: int | None = -1, /) -> bytes:
         return super().read(size if size is None or size < 0 else max(size, SEND_BYTES))
+
+
+def send_small_body_at_once(params: dict[str, Any], **_: object) -> None:
+    """Handle botocore's event `before-call`. For a stream, it would send the headers and wait for 100 Continue."""
+    body = params["body"]
+    if isinstance(body, RequestBody) and len(body.content) <= SMALL_BYTES:
+        params["body"] = body.content
 
 
 def md5_argument(content: bytes) -> dict[str, str]:

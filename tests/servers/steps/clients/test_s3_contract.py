@@ -20,6 +20,7 @@ from steps.clients.s3.inventory import (
     server_time,
 )
 from steps.clients.s3.settings import Settings
+from steps.clients.s3.upload import SMALL_BYTES
 from steps.core.errors import StepError
 from tests.help.s3.dialects import WORKING
 from tests.help.s3.faults import bucket_of
@@ -114,3 +115,13 @@ def test_doctor_accepts_the_bucket_and_leaves_nothing(service, bucket):
     findings = list(exercise(Settings.read(service.environment | {"S3_BUCKET": bucket.name})))
     assert [each.level for each in findings] == ["ok"], findings
     assert not bucket.keys("") and not list_uploads(bucket, "")
+
+
+def test_rejected_small_write_does_not_disturb_the_next_request(bucket, monkeypatch):
+    """The body of a small write is sent before the server can reject it."""
+    monkeypatch.setattr("steps.clients.s3.retry.BACKOFF_SECONDS", ())
+    bucket.put_new("taken", b"first")
+    for size in (1, SMALL_BYTES):
+        with pytest.raises(ObjectExists):
+            bucket.put_new("taken", bytes(size))
+        assert bucket.get("taken") == b"first"

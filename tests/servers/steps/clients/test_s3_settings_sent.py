@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from steps.clients.s3.bucket import Upload
+from steps.clients.s3.upload import SMALL_BYTES
 from steps.core.errors import StepError
 from tests.help.http_server import Quiet, serving
 from tests.help.local.platform import own_subnet
@@ -176,3 +177,11 @@ def test_workload_identity_is_used_if_no_keys_are_set(tmp_path: Path, monkeypatc
         for number, name in ((0, "ONE"), (1, "TWO")):
             assert f"Credential={name}/" in proxy.requests[number].headers["authorization"]
             assert proxy.requests[number].headers["x-amz-security-token"] == f"token-{number + 1}"
+
+
+def test_only_a_large_body_waits_for_the_server_to_accept_it() -> None:
+    with recording_s3() as proxy:
+        bucket = bucket_of({**PLAIN, "S3_ENDPOINT": proxy.url, "S3_REGION": "us-east-1"})
+        for size in (0, SMALL_BYTES, SMALL_BYTES + 1):
+            bucket.put("key", bytes(size))
+    assert ["expect" in request.headers for request in proxy.requests] == [False, False, True]
