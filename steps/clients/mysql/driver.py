@@ -21,7 +21,7 @@ from mysql.connector import Error as MySQLError
 from mysql.connector.connection import MySQLConnection
 from mysql.connector.constants import ClientFlag, ServerCmd
 from mysql.connector.errors import get_exception
-from mysql.connector.network import MySQLTCPSocket
+from mysql.connector.network import MySQLTCPSocket, NetworkBrokerPlain
 from mysql.connector.plugins import caching_sha2_password, get_auth_plugin
 from mysql.connector.types import MySQLScriptPartition
 
@@ -30,6 +30,8 @@ from steps.clients.mysql.tls import NOT_VERIFIED, SETTING, Trust, host_names, ve
 from steps.core import fence
 from steps.core.activity import working
 from steps.core.log import log
+
+_TLS_RECORD_BYTES = 16 * 1024
 
 
 def _unsplit_statement(sql_code: bytes, map_results: bool = False) -> Generator[MySQLScriptPartition, None, None]:
@@ -55,7 +57,42 @@ def tls_context() -> ssl.SSLContext:
     return context
 
 
+class _RecordReader(NetworkBrokerPlain):
+    """Reads whole TLS records. The driver reads twice for each packet, and every read hands the GIL to another thread.
+
+    Nothing is read ahead without TLS, so that bytes from before the handshake cannot pass for encrypted ones.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.unread = bytearray()
+
+    def _recv_chunk(self, sock: socket.socket, size: int = 0) -> bytearray:
+        if not self.unread and 0 < size < _TLS_RECORD_BYTES and isinstance(sock, ssl.SSLSocket):
+            self.unread += sock.recv(_TLS_RECORD_BYTES)
+        start = self.take(size)
+        if len(start) == size:
+            return start
+        return start + super()._recv_chunk(sock, size - len(start))
+
+    def take(self, size: int) -> bytearray:
+        """Return up to `size` bytes that were read ahead."""
+        taken = self.unread[:size]
+        del self.unread[:size]
+        return taken
+
+
 class _Socket(MySQLTCPSocket):
+    def __init__(self, **address: Any) -> None:
+        super().__init__(**address)
+        self._netbroker = self.records = _RecordReader()
+
+    def recv(self, read_timeout: int | None = None) -> bytearray:
+        """Return a packet. Unlike the driver, make the system call that sets the timeout only if it changes."""
+        if self.sock is not None and self.sock.gettimeout() == read_timeout:
+            return self._netbroker.recv(self.sock, self.address)
+        return super().recv(read_timeout)
+
     def build_ssl_context(self, *_: Any, **__: Any) -> ssl.SSLContext:
         """Return the process-wide TLS context instead of creating one for each connection."""
         return tls_context()
@@ -214,14 +251,15 @@ class Connection(MySQLConnection):
             raise InterfaceError("The server did not turn off multiple statements")
 
     def cursor(self, *arguments: Any, **options: Any) -> Any:
-        """Return a cursor. Unlike the driver, do not ping the server first if the cursor is of the default type.
+        """Return a cursor. Unlike the driver, do not ping the server first if the cursor is a default or a raw one.
 
         The ping would double the round trips of every statement. A lost connection makes the statement itself fail.
         """
-        if arguments or options:
+        is_raw = options == {"raw": True}
+        if arguments or (options and not is_raw):
             return super().cursor(*arguments, **options)
         self.handle_unread_result()
-        return cursor.MySQLCursor(self)
+        return cursor.MySQLCursorRaw(self) if is_raw else cursor.MySQLCursor(self)
 
     def _handle_load_data_infile(
         self, filename: str, read_timeout: int | None = None, write_timeout: int | None = None
@@ -248,10 +286,15 @@ class Connection(MySQLConnection):
         run other statements.
         """
         self.cmd_query(sql)
-        if not self.unread_result or self._socket is None or self._socket.sock is None:
+        if not self.unread_result or not isinstance(self._socket, _Socket) or self._socket.sock is None:
             raise DatabaseError("The statement returned no result set")
         sock, address = self._socket.sock, self._socket.address
         sock.settimeout(float(self._read_timeout) if self._read_timeout else None)
+        while self._socket.records.unread:
+            buffer = next_buffer()
+            start = self._socket.records.take(len(buffer))
+            buffer[: len(start)] = start
+            yield len(start)
         while True:
             try:
                 buffer = next_buffer()

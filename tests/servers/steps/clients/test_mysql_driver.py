@@ -5,6 +5,7 @@ import socket
 import mysql.connector
 import pytest
 
+from steps.backups.dump_format.result_set import PLAIN, read_blocks
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, connect, query, session
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.sessions import assert_longest_attributes_arrive
@@ -39,3 +40,12 @@ def test_shutdown_closes_a_socket_that_the_server_has_reset(server):
     eventually(is_reset)
     connection.shutdown()
     assert own.fileno() == -1
+
+
+def test_packets_arrive_whole_wherever_a_tls_record_ends(server):
+    with session(server.address, SERVER_PORT, ROOT) as connection:
+        for size in (0, *range(16_320, 16_390), 40_000):
+            sql = f"SELECT REPEAT('a', {size}) AS x UNION ALL SELECT 'end'"
+            assert query(connection, sql) == [("a" * size,), ("end",)]
+            lines = b"".join(bytes(block.data) for block in read_blocks(connection, sql, [PLAIN]))
+            assert lines == b"a" * size + b"\nend\n"
