@@ -34,7 +34,7 @@ from steps.backups.dump_format.stored_columns import read_time_zone
 from steps.backups.dumping.snapshot import Snapshot
 from steps.backups.dumping.table_versions import read_table_versions
 from steps.backups.dumping.workers import Reader, ReaderStopped, TableTask, TaskQueue
-from steps.backups.dumping.writer import BackupWriter, SmallFiles
+from steps.backups.dumping.writer import BackupWriter
 from steps.backups.encryption import Cipher, Keyring
 from steps.clients.kube.installation import installation_id
 from steps.clients.mysql.connection import Connection
@@ -149,7 +149,8 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
             # prune-backups needs the backup's namespace but cannot decrypt @.json, so store it in a marker object.
             if cipher:
                 writer.mark(f"{OPERATOR_REQUESTS}/{order.name}", dumps(origin_fields(order.namespace)))
-            inexact = _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
+            with writer.in_background():
+                inexact = _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
             moment.check()
             manifest = replace(_manifest(writer, moment, order, catalog, names), inexact=tuple(inexact))
             check_objects(bucket, prefix, manifest)
@@ -259,11 +260,10 @@ def _write_definitions(
     histograms = read_histograms(connection) | options.histograms
     multifile = _has_libraries(catalog)
     inexact = inexact_accounts(with_second_password(connection).intersection(accounts))
-    with SmallFiles(put) as files:
-        for schema in catalog:
-            _write_schema(files, connection, header, options, schema, names, multifile=multifile)
-            for table in schema.tables:
-                inexact += _write_table(files, connection, header, table, names, histograms, options)
+    for schema in catalog:
+        _write_schema(put, connection, header, options, schema, names, multifile=multifile)
+        for table in schema.tables:
+            inexact += _write_table(put, connection, header, table, names, histograms, options)
     return inexact
 
 
@@ -273,7 +273,7 @@ def _has_libraries(catalog: list[SchemaInfo]) -> bool:
 
 
 def _write_schema(
-    files: SmallFiles,
+    put: Callable[[str, bytes], None],
     connection: Connection,
     header: ddl_writer.Header,
     options: DumpOptions,
@@ -294,20 +294,20 @@ def _write_schema(
         libraries=schema.libraries,
         multifile=multifile,
     )
-    files.put(f"{base}.json", metadata.dump())
+    put(f"{base}.json", metadata.dump())
     enabled = frozenset(event for owner, event in options.enabled_events if owner == name)
     disabled = frozenset(event for owner, event in options.disabled_events if owner == name)
     texts = ddl_writer.schema_files(connection, header, schema, enabled, multifile=multifile, disabled=disabled)
     for suffix, text in texts.items():
-        files.put(f"{base}.{suffix}", text.encode())
+        put(f"{base}.{suffix}", text.encode())
     for view in schema.views:
         base = names[(name, view)]
-        files.put(f"{base}.pre.sql", ddl_writer.view_placeholder(connection, header, name, view).encode())
-        files.put(f"{base}.sql", ddl_writer.view(connection, header, name, view).encode())
+        put(f"{base}.pre.sql", ddl_writer.view_placeholder(connection, header, name, view).encode())
+        put(f"{base}.sql", ddl_writer.view(connection, header, name, view).encode())
 
 
 def _write_table(
-    files: SmallFiles,
+    put: Callable[[str, bytes], None],
     connection: Connection,
     header: ddl_writer.Header,
     table: TableInfo,
@@ -335,11 +335,11 @@ def _write_table(
         mixed_columns=mixed,
         has_rows=options.with_rows,
     )
-    files.put(f"{base}.json", metadata.dump())
-    files.put(f"{base}.sql", definition.encode())
+    put(f"{base}.json", metadata.dump())
+    put(f"{base}.sql", definition.encode())
     if table.triggers:
         text = ddl_writer.triggers(connection, header, schema, name, table.triggers)
-        files.put(f"{base}.triggers.sql", text.encode())
+        put(f"{base}.triggers.sql", text.encode())
     return inexact_columns(f"{schema}.{name}", definition, json_types=options.exact_json, mixed_zones=mixed)
 
 

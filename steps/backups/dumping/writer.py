@@ -5,9 +5,9 @@ from __future__ import annotations
 import hashlib
 import secrets
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from itertools import islice
 from threading import BoundedSemaphore
@@ -28,8 +28,8 @@ from steps.core.log import log
 COMPRESSION_LEVEL = 1
 """The zstd level that MySQL Shell also uses. Higher levels cost more time than they save."""
 
-CONNECTIONS = 4
-"""Number of concurrent uploads. The same number of files can be queued."""
+CONNECTIONS = 16
+"""Number of concurrent uploads of small files. The same number of files can be queued."""
 
 
 class BackupWriter:
@@ -42,7 +42,7 @@ class BackupWriter:
         uses_blake3: Whether the rows are hashed with BLAKE3 instead of SHA-256.
 
     Attributes:
-        files: Manifest entries of the completed files, by name.
+        files: Manifest entries of the completed and the queued files, by name.
     """
 
     def __init__(
@@ -59,11 +59,21 @@ class BackupWriter:
         self._advance, self._ending = advance, False
         self._marker = ""
         self._lock = threading.Lock()
+        self._queue: SmallFiles | None = None
+
+    @contextmanager
+    def in_background(self) -> Iterator[None]:
+        """Let `put` only queue its file, so that reading a small table does not wait for S3. The block's end waits."""
+        try:
+            with SmallFiles(self.bucket.put) as self._queue:
+                yield
+        finally:
+            self._queue = None
 
     def put(self, name: str, content: bytes) -> None:
         if self.cipher:
             content = self.cipher.seal(name, content)
-        self.bucket.put(self.prefix + name, content)
+        (self._queue or self.bucket).put(self.prefix + name, content)
         self._record(name, File(len(content), hashlib.sha256(content).hexdigest()))
 
     def claim(self, name: str) -> None:
@@ -208,6 +218,7 @@ class _ChunkStream:
         self.index = ChunkIndex()
         self.rows = 0
         self.whole = True
+        self._is_streaming = False
         self._row_hash = RowHash(uses_blake3=writer.uses_blake3)
         self._compressor = zstandard.ZstdCompressor(level=COMPRESSION_LEVEL).compressobj()
 
@@ -232,7 +243,9 @@ class _ChunkStream:
         if not len(block.data):
             return
         self.whole = block.data[-1] == ord("\n")
-        self.upload.write(self._compressor.compress(block.data))
+        if compressed := self._compressor.compress(block.data):  # zstd holds back the first 128 KiB.
+            self._is_streaming = True
+            self.upload.write(compressed)
         self._row_hash.update(block.data)
         self.index.add(block.data)
         self.rows += block.rows
@@ -241,11 +254,14 @@ class _ChunkStream:
     def finish(self, chunk: Chunk) -> None:
         """Complete the upload under the file name of `chunk`, and write the chunk's ``.idx`` file."""
         self.upload.key = self.upload.key if self.upload.begun else self.writer.prefix + chunk.file
-        self.upload.write(self._compressor.flush())
-        self.upload.finish()
         name = self.upload.key.removeprefix(self.writer.prefix)
+        if self._is_streaming:
+            self.upload.write(self._compressor.flush())
+            self.writer.finish(self.upload, self.length)
+        else:
+            self.writer.put(name, self._compressor.flush())
         keys = None if self.keys is None else self.keys.to_json()
-        file = File(self.upload.size, self.upload.sha256, self.rows, self.length, keys=keys)
+        file = replace(self.writer.files[name], rows=self.rows, data_bytes=self.length, keys=keys)
         self.writer._record(name, self._row_hash.added_to(file))
         self.writer.put(name + SUFFIX, self.index.dump())
 

@@ -24,6 +24,8 @@ from steps.backups.scratch.records import (
 )
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.download import ObjectStream
+from steps.clients.s3.parallel import map_ahead
+from steps.clients.s3.upload import SMALL_BYTES
 from steps.core.declare import artifact, parameter, step
 from steps.core.log import Progress, log
 from steps.core.threads import map_in_threads
@@ -102,7 +104,10 @@ def check_objects(bucket: Bucket, folder: str, manifest: Manifest, parallel: int
 
     # Start with the largest files, so that all threads finish at about the same time.
     names = sorted(manifest.files, key=lambda name: manifest.files[name].size, reverse=True)
-    damaged = [damage for damage in map_in_threads(check_file, names, parallel) if damage]
+    large = [name for name in names if manifest.files[name].size > SMALL_BYTES]
+    results = map_in_threads(check_file, large, parallel)
+    results += map_ahead(check_file, names[len(large) :])  # Small files mostly wait for the response.
+    damaged = [damage for damage in results if damage]
     bar.finish()
     unlisted = sorted(set(sizes) - set(manifest.files) - {MANIFEST})
     seconds = round(time.monotonic() - started, 3)
