@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -10,6 +10,7 @@ from steps.backups.binlogs.archive.documents import Fork, Gap
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.catalog.listing import FAIL, Backup
+from steps.backups.catalog.recent import recent_backups
 from steps.backups.status.keys import UsableKeys, limited_to_keys
 from steps.backups.status.stored_pieces import with_losses_after
 from steps.clients.s3.bucket import Bucket
@@ -85,18 +86,37 @@ def read_binlog_status(
     Archives of earlier clusters with the same name are ignored. With `check_pieces`, the pieces after the newest
     usable backup are listed, and lost ones count as gaps. So do pieces that cannot be used with `keys`.
     """
-    archives = archives_of(bucket, cluster.namespace, cluster.name)
-    own = [archive for archive in archives if archive.history.is_of_cluster(cluster.created_at)]
-    extents = [archive.extent() for archive in [item for item in own if not item.history.ended_by] or own[:1]]
-    if not extents:
+    extent = _current_extent(bucket, cluster)
+    if extent is None:
         return None
-    extent = max(extents, key=lambda item: item.complete_until)
     extent, backups = limited_to_keys(extent, backups, keys)
     status = binlog_status(extent, backups, now)
     if not (check_pieces and status.backup):
         return status
     backup = next(each for each in backups if each.name == status.backup)
     return binlog_status(with_losses_after(extent, backup), backups, now)
+
+
+def read_recent_status(
+    bucket: Bucket, cluster: Cluster, all_backups: Callable[[], Sequence[Backup]], now: datetime
+) -> BinlogStatus | None:
+    """Like `read_binlog_status`, but call `all_backups` only if no recent backup can be rolled forward."""
+    extent = _current_extent(bucket, cluster)
+    if extent is None:
+        return None
+    for backup in recent_backups(bucket, cluster.name):
+        status = binlog_status(extent, [backup], now)
+        if status.backup:
+            return status
+    return binlog_status(extent, all_backups(), now)
+
+
+def _current_extent(bucket: Bucket, cluster: Cluster) -> Extent | None:
+    archives = archives_of(bucket, cluster.namespace, cluster.name)
+    own = [archive for archive in archives if archive.history.is_of_cluster(cluster.created_at)]
+    continued = [archive for archive in own if not archive.history.ended_by]
+    extents = [archive.extent() for archive in continued or own[:1]]
+    return max(extents, key=lambda extent: extent.complete_until, default=None)
 
 
 def binlog_status(extent: Extent, backups: Sequence[Backup], now: datetime) -> BinlogStatus:

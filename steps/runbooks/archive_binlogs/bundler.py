@@ -16,8 +16,9 @@ from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError
 from steps.core.log import log
 
-ROUND_SECONDS = 60.0
-BUNDLES_PER_ROUND = 10
+ROUND_SECONDS = 300.0
+"""With the default lag, the pieces of one bundle take at least 400 seconds, unless they are too large to be bundled."""
+BUNDLES_PER_ROUND = 50
 """Maximum number of bundles to write per round. This limits CPU use while a large backlog is bundled."""
 
 

@@ -5,7 +5,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from steps.backups.binlogs.archive.spans import belongs_to
-from steps.backups.catalog.listing import finished_backups
+from steps.backups.catalog.listing import Backup, finished_backups
+from steps.backups.catalog.recent import recent_backups
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.dump_format.source_settings import MANAGED, read_settings, read_variables
@@ -50,8 +51,13 @@ class Readiness:
         return self._risks
 
 
+def _newest_first(source: Source) -> Iterator[Backup]:
+    yield from recent_backups(source.bucket, source.extent.archive.history.cluster)
+    yield from finished_backups(source.bucket)
+
+
 def _newest_manifest(source: Source) -> Manifest:
-    for backup in finished_backups(source.bucket):
+    for backup in _newest_first(source):
         if belongs_to(backup, source.extent.archive.history):
             return Manifest.parse(source.bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
     raise StepError("it has no backup")

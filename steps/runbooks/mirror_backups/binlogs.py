@@ -1,16 +1,21 @@
 """Copies all binlog histories of a cluster."""
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 
 from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive
 from steps.backups.binlogs.archive.layout import HISTORY, Archive, Extent, read_archive
 from steps.backups.catalog.listing import Backup
 from steps.clients.s3.bucket import ObjectNotFound
+from steps.core.errors import StepError, Temporary
+from steps.core.polling import now
 from steps.runbooks.mirror_backups.buckets import DamagedSource, Sides, rejecting_unreadable
 from steps.runbooks.mirror_backups.history import CLOCK_TOLERANCE, HistoryCopy, original_id
 from steps.runbooks.mirror_backups.lost_binlogs import open_copy
+
+FULL_PASS_SECONDS = 300.0
+"""Longest time for which only the archiver's status is followed."""
 
 _HISTORY_ID = re.compile(r"\d{8}-\d{6}-[\w-]+")
 
@@ -28,6 +33,8 @@ class BinlogCopy:
         self._folder = f"{FOLDER}/{sides.namespace}/{sides.cluster}/"
         self._copies: dict[str, HistoryCopy] = {}
         self._finished: set[str] = set()
+        self._followed: HistoryCopy | None = None
+        self._listed_at = self._heard_at = now()
         copies = (open_copy(sides, f"{self._folder}{name}/") for name in sides.mirror.folders(self._folder))
         for part in sorted(filter(None, copies), key=lambda part: part.archive.history.created):
             self._copy_of(original_id(part.archive.history)).parts.append(part)
@@ -44,6 +51,7 @@ class BinlogCopy:
 
     def run_pass(self, backups: Sequence[Backup], left_out: Collection[str]) -> None:
         """Copy the new pieces of all histories except `left_out`, the newest history first."""
+        self._followed = None
         names = sorted(set(self._sides.source.folders(self._folder)).difference(left_out), reverse=True)
         rejected = {}
         for name in (name for name in names if name not in self._finished):
@@ -56,6 +64,33 @@ class BinlogCopy:
                 if self._sides.source.keys(f"{self._folder}{name}/{HISTORY}"):
                     rejected[name] = str(error).rstrip(".")
         self.rejected = rejected
+        unfinished = set(names) - self._finished
+        if len(unfinished) == 1 and not rejected:
+            self._followed = self._copies.get(unfinished.pop())
+            self._listed_at = now()
+
+    def follow_status(self, backups: Sequence[Backup], before_copy: Callable[[], None]) -> bool:
+        """Copy what the archiver has reported since the last call. Return False if `run_pass` is needed instead.
+
+        A silent archiver may have stored a piece without a status, or have moved on to a new history.
+        """
+        copy = self._followed
+        if copy is None or copy.original is None or now() - self._listed_at > FULL_PASS_SECONDS:
+            return False
+        try:
+            status = copy.original.archive.status()
+            if status is None or status.problem or status.piece < copy.original.last.number:
+                return False
+            if status == copy.original.status:
+                return now() - self._heard_at < status.max_lag_seconds
+            self._heard_at = now()
+            before_copy()
+            copy.advance(status, backups)
+        except Temporary:
+            raise
+        except (StepError, TypeError):
+            return False  # The full pass tells damage from pruning, and reports it.
+        return True
 
     def _copy_of(self, name: str) -> HistoryCopy:
         return self._copies.setdefault(name, HistoryCopy(self._sides.source, self._sides.mirror))

@@ -8,7 +8,7 @@ ID ``ID.FIRST``. Each part then lists only the times that it can reach. The file
 their keys are part of the encrypted manifests.
 """
 
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
 from contextlib import closing
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -46,6 +46,8 @@ class HistoryCopy:
         self._copier = Copier(source, mirror, STREAMS)
         self._unbundled: list[Fetched] = []
         self._has_warned = False
+        self.original: Extent | None = None
+        """The source's history as the last update found it."""
 
     def update(self, source: Archive, backups: Sequence[Backup]) -> None:
         """Copy the new pieces. `backups` are those of the mirror."""
@@ -59,6 +61,15 @@ class HistoryCopy:
                 if not was_pruned_meanwhile:
                     raise
 
+    def advance(self, status: Status, backups: Sequence[Backup]) -> None:
+        """Copy up to the piece that a new status of the archiver names. This needs no listing of the source."""
+        assert self.original is not None
+        extent = replace(self.original, status=status)
+        if status.piece > extent.last.number:
+            self._copy_extent(replace(extent, last=extent.archive.piece(status.piece)), backups)
+        else:
+            self._update_status(extent)
+
     def _copy_extent(self, extent: Extent, backups: Sequence[Backup]) -> None:
         # The archiver excludes a backup in history.json before it writes the pieces that contradict that backup.
         history = read_archive(extent.archive.bucket, extent.archive.prefix).history
@@ -70,7 +81,7 @@ class HistoryCopy:
         first = max(extent.first.number, following)
         source = extent.archive
         with (
-            closing(fetch_pieces(source, range(first, extent.last.number + 1), lambda _: True)) as fetched,
+            closing(_pieces_from(extent, first)) as fetched,
             closing(
                 map_ahead(lambda item: self.copy_file(source, *item), enumerate(fetched, first), PIECES_AHEAD)
             ) as stored,
@@ -154,6 +165,7 @@ class HistoryCopy:
         part, now = self.parts[-1], datetime.now(UTC)
         if source.last != part.last:
             raise DamagedSource(f"{source.archive.history.name} no longer ends with the last piece that was copied")
+        self.original = source
         fork = part.archive.history.ended_by
         until = fork.after if fork else max(part.complete_until, min(source.complete_until, now))
         if part.status and (part.status.piece, part.status.complete_until) == (part.last.number, until):
@@ -162,6 +174,14 @@ class HistoryCopy:
         status = Status(written=now, piece=part.last.number, complete_until=until, max_lag_seconds=max_lag)
         part.archive.save_status(status)
         self.parts[-1] = replace(part, status=status)
+
+
+def _pieces_from(extent: Extent, first: int) -> Generator[Fetched | DamagedArchive, None, None]:
+    can_be_bundled = (first + 1) % BUNDLE_PIECES == 0
+    if first == extent.last.number and not can_be_bundled:
+        yield Fetched(extent.last)
+    else:
+        yield from fetch_pieces(extent.archive, range(first, extent.last.number + 1), lambda _: True)
 
 
 def _with_changes(known: History, current: History) -> History:

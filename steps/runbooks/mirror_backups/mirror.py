@@ -1,7 +1,6 @@
 """The passes of a mirror, and the state that they report."""
 
 import threading
-import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -14,14 +13,17 @@ from steps.backups.binlogs.archive.history_choice import target_span
 from steps.backups.binlogs.archive.installations import recovery_sources
 from steps.backups.binlogs.archive.layout import Extent
 from steps.backups.catalog.keep import Keep, write_keep
-from steps.backups.catalog.listing import Backup, Catalog, read_catalog
+from steps.backups.catalog.listing import VERIFICATIONS, Backup, Catalog, read_catalog
 from steps.backups.mirror.record import MirrorRecord
 from steps.backups.mirror.status import MirrorStatus
 from steps.backups.pruning.candidates import cluster_of
 from steps.backups.status.backups import BACKUP_OVERDUE
 from steps.backups.status.stored_pieces import LostPieces
 from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.folders import FOLDER as BACKUPS
+from steps.clients.s3.inventory import list_objects
 from steps.clients.s3.retry import StorageFull
+from steps.core import polling
 from steps.core.errors import Refused
 from steps.core.text import join_names
 from steps.orchestration.standby.records import record_keys
@@ -158,7 +160,7 @@ class Mirror:
     def watch(self, interval: float) -> None:
         """Look for lost copies if the last check is `interval` seconds old, or if the bucket seems to be empty."""
         with self._upkeep:
-            is_due = not self._checked or time.monotonic() >= self._checked + interval
+            is_due = not self._checked or polling.now() >= self._checked + interval
             if is_due or self.presence.is_repairing or self.presence.seems_emptied(self.binlogs.extents):
                 self._check_presence()
                 self._save_record()
@@ -166,7 +168,7 @@ class Mirror:
     def _check_presence(self) -> None:
         with self._upkeep:
             self.presence.run(self.backups, lambda: self.binlogs.extents)
-            self._checked = time.monotonic()
+            self._checked = polling.now()
             self._switch_records.clear()  # The next pass over the binlogs compares them again.
             if any(each.base_problem for each in self.backups):
                 self._read_backups()  # The base may be whole again.
@@ -200,9 +202,23 @@ class Mirror:
     def refresh(self) -> None:
         self.survey = self._read_survey()
 
+    def list_catalogs(self) -> list[object]:
+        """Return a few listings that change if either side gains or loses a backup, a verdict or a request to keep."""
+        sides = self.sides
+        listings: list[object] = []
+        for bucket in filter(None, (sides.source, sides.mirror, self._policy.verdicts)):
+            listings.append(bucket.folders(f"{BACKUPS}/{sides.cluster}-"))
+            listings.append(list_objects(bucket, f"{VERIFICATIONS}/{sides.cluster}-"))
+        return listings
+
     def copy_binlogs(self) -> None:
         self._copy_switch_records()  # A standby takes a current archive as proof that it has seen any revocation.
         self.binlogs.run_pass(self.backups, self.survey.left_out)
+
+    def follow_binlogs(self) -> None:
+        """Like `copy_binlogs`, but with a single request if the archiver has nothing new."""
+        if not self.binlogs.follow_status(self.backups, self._copy_switch_records):
+            self.copy_binlogs()
 
     def _copy_switch_records(self) -> None:
         source, mirror = self.sides.source, self.sides.mirror

@@ -7,9 +7,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from functools import cache
 
 from steps.backups.catalog.listing import finished_backups
-from steps.backups.status.binlogs import BinlogStatus, read_binlog_status
+from steps.backups.status.binlogs import BinlogStatus, read_recent_status
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import server_time
 from steps.clients.s3.retry import is_key_rejected
@@ -153,10 +154,11 @@ def _reconcile_archivers(kube: Kube, now: datetime) -> tuple[ScheduleBinlogsOutp
         with _collecting(problems, runs.name):
             runs.ensure_archiver(template)
     with _collecting(problems, "S3"), closing(Bucket.from_environment(connections=32)) as bucket:
-        backups = finished_backups(bucket)
+        server_time(bucket)  # An outage is reported once, and not after a timeout for each cluster.
+        all_backups = cache(lambda: finished_backups(bucket))
         for runs in clusters:
             with _collecting(problems, runs.name):
-                if status := read_binlog_status(bucket, runs.cluster, backups, now):
+                if status := read_recent_status(bucket, runs.cluster, all_backups, now):
                     statuses.append(status)
                     runs.remove_silent_archivers(status)
                     runs.ensure_backup(status)

@@ -49,7 +49,7 @@ class GeneratedArchive:
         """Return the GTID set of the archive files numbered `first` to `last`."""
         return GtidSet({self.group: ((first + 1, (first if last is None else last) + 1),)})
 
-    def add(self, count=1, size=50, clock_error=timedelta(0)):
+    def add(self, count=1, size=50, clock_error=timedelta(0), with_status=True):
         """Write the status as 0.7.0 does, which takes a future commit time for progress."""
         for _ in range(count):
             now = self.now + self.interval
@@ -64,7 +64,8 @@ class GeneratedArchive:
             self.last = writer.finish()
             self._real_times[self.last.number] = now
         status = Status(written=self.now, piece=self.last.number, complete_until=self.last.newest, max_lag_seconds=10)
-        self.archive.save_status(status)
+        if with_status:
+            self.archive.save_status(status)
         return self
 
     def back_up(self, number, owner="", files=None, **fields):
