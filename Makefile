@@ -118,7 +118,10 @@ docs: setup ## Build the manual in build/site, and fail on a broken link or anch
 bench: setup ## Run each benchmark that starts its own servers, at a small size
 	python bench/page.py --small
 	python bench/restore.py --rows 20000 --rounds 1
-	python bench/new_cluster.py --rows 20000
+	python bench/import_sql.py --megabytes 5 --members 1
+	python bench/many_tables.py --tables 30
+	python bench/guest.py --seconds 2 --idle-seconds 1 --rows 1000 dump
+	python bench/switch.py busy --switches 1 --default-switches 1
 	python bench/sizing.py speed --megabytes 10 --seconds 2 --rounds 1
 	python bench/exact_copies.py indexes --megabytes 10
 	python bench/binlog_pieces.py --pieces 200 --no-unbundled

@@ -1,4 +1,4 @@
-"""Compares dumps and loads of five shapes of data with other tools, and with a plain read of the rows.
+"""Compares dumps and loads of several shapes of data with other tools, and with a plain read of the rows.
 
 The sides take turns on one MySQL server, over TLS, and use the same S3 server. mydumper and MySQL Shell take part if
 they are on the PATH. Tiphys is timed after its Python imports. Loads write the binary log, and their rows are checked.
@@ -10,11 +10,8 @@ from __future__ import annotations
 
 import json
 import os
-import statistics
 import sys
 import tempfile
-from collections import defaultdict
-from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -25,7 +22,8 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from backup_parts.other_tools import SCHEMA, TOOLS
 from backup_parts.shapes import SHAPES, create, table_names
-from backup_parts.sides import Figures, FolderTool, Tiphys, mysqldump, plain_read
+from backup_parts.sides import FolderTool, Tiphys, mysqldump, plain_read
+from backup_parts.turns import Figures, take_turns
 from restore import s3_server
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
@@ -36,24 +34,6 @@ from tests.help.mysql.group import ROOT
 
 ADDRESS = f"127.82.{os.getpid() % 250 + 1}.9"
 SETTINGS = f"SET GLOBAL innodb_buffer_pool_size = {4 << 30}, GLOBAL innodb_redo_log_capacity = {1 << 30}"
-
-
-def take_turns(
-    sides: Mapping[str, Callable[[], Figures]], rounds: int, prepare: Callable[[], object]
-) -> dict[str, Figures]:
-    """Return the medians of each side's figures. `prepare` runs before each round."""
-    runs = defaultdict(list)
-    for _ in range(rounds):
-        prepare()
-        for name, side in sides.items():
-            os.sync()  # Otherwise, a side would compete with the writes of the previous one.
-            runs[name].append(side())
-            click.echo(f"{name}: {runs[name][-1]['seconds']:.2f} s", err=True)
-    return {name: medians(each) for name, each in runs.items()}
-
-
-def medians(runs: list[Figures]) -> Figures:
-    return {figure: round(statistics.median(run[figure] for run in runs), 2) for figure in runs[0]}
 
 
 def checksums(connection: Any) -> list[Any]:

@@ -22,6 +22,7 @@ import click
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
+from backup_parts.turns import Figures, take_turns
 from binlog_parts.write_load import SCHEMA, write
 
 from steps.backups.binlogs.replay.channel import replay
@@ -61,7 +62,7 @@ def through_mysqlbinlog(cluster: Archived, target: Server) -> None:
         subprocess.run(apply, env=environment, stdin=decoder.stdout, check=True)
 
 
-def timed(side: Callable[[Archived, Server], None], cluster: Archived, backed_up: str) -> float:
+def timed(side: Callable[[Archived, Server], None], cluster: Archived, backed_up: str) -> Figures:
     """Replay the transactions into a new server, check its rows against the source, and return the replay time."""
     with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as name:
         ports = free_ports(1)
@@ -75,14 +76,15 @@ def timed(side: Callable[[Archived, Server], None], cluster: Archived, backed_up
             side(cluster, target)
             seconds = time.monotonic() - started
             assert sql(target, CHECKSUM) == sql(cluster.primary, CHECKSUM)
-            return round(seconds, 2)
+            return {"seconds": round(seconds, 2)}
         finally:
             target.kill()
 
 
 @click.command()
 @click.option("--transactions", default=100_000, help="Number of transactions to replay.")
-def main(transactions: int) -> None:
+@click.option("--rounds", default=1, help="Number of replays by each method except mysqlbinlog, which runs once.")
+def main(transactions: int, rounds: int) -> None:
     """Time each replay method and print one JSON line."""
     with (
         tempfile.TemporaryDirectory(prefix="tiphys-bench-") as name,
@@ -100,11 +102,10 @@ def main(transactions: int) -> None:
             "replica": as_replica,
             "replica_same_workers": partial(as_replica, workers=WORKERS),
             "archive": from_archive,
-            "mysqlbinlog": through_mysqlbinlog,
         }
-        seconds = {name: timed(side, cluster, backed_up) for name, side in sides.items()}
-    ratio = {name: round(value / seconds["archive"], 2) for name, value in seconds.items() if name != "archive"}
-    print(json.dumps({"bench": "binlog-replay", "transactions": transactions, "seconds": seconds, "ratio": ratio}))
+        results = take_turns({name: partial(timed, side, cluster, backed_up) for name, side in sides.items()}, rounds)
+        results["mysqlbinlog"] = timed(through_mysqlbinlog, cluster, backed_up)
+    print(json.dumps({"bench": "binlog-replay", "transactions": transactions, **results}))
 
 
 if __name__ == "__main__":

@@ -15,12 +15,15 @@ import tempfile
 import time
 from contextlib import nullcontext
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import click
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
+from backup_parts import rclone
+from backup_parts.turns import Figures, take_turns
 from binlog_parts.slow_proxy import slow_proxy
 
 from steps.backups.dump_format.manifest import File, Manifest
@@ -28,7 +31,6 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
 from steps.runbooks.archive_binlogs.bundler import Bundler
 from tests.help.local.apiserver import ApiServer
-from tests.help.programs.needed_programs import install, require
 from tests.help.s3.faults import Server, bucket_of, faulty_s3
 from tests.help.s3.pieces import GeneratedArchive
 from tests.help.s3.second_bucket import bucket_secret, secret_values
@@ -57,12 +59,6 @@ def timed(command: list[str], environment: dict[str, str]) -> dict[str, float]:
     return {"seconds": float(seconds), "peak_mib": int(kibibytes) // 1024}
 
 
-def rclone_remotes(url: str) -> dict[str, str]:
-    """Use two remotes, because rclone would let the server copy within one."""
-    settings = {"TYPE": "s3", "PROVIDER": "Other", "ENV_AUTH": "true", "ENDPOINT": url}
-    return {f"RCLONE_CONFIG_{remote}_{name}": value for remote in "AB" for name, value in settings.items()}
-
-
 def lags(made: GeneratedArchive, copy: Bucket) -> list[float]:
     found = []
     for number in range(7):
@@ -74,36 +70,40 @@ def lags(made: GeneratedArchive, copy: Bucket) -> list[float]:
     return found[1:]  # The first includes the start of the step.
 
 
-def measure(kube: Kube, server: Server, made: GeneratedArchive, url: str) -> dict[str, object]:
-    environment = {**os.environ, **server.environment(S3_ENDPOINT=url), "STEP_OUTPUTS": str(server.folder)}
-    environment.pop("AWS_CA_BUNDLE", None)  # rclone rejects it.
+def measure(kube: Kube, server: Server, made: GeneratedArchive, url: str, rounds: int) -> dict[str, object]:
+    environment = rclone.environment(server.environment(S3_ENDPOINT=url)) | {"STEP_OUTPUTS": str(server.folder)}
     copy = made.bucket.root("copy")
-    copy.client.create_bucket(Bucket=copy.name)
-    rclone = timed([require("rclone"), "copy", f"a:{server.bucket}", "b:copy"], environment | rclone_remotes(url))
-    shutil.rmtree(server.objects / copy.name)
-    copy.client.create_bucket(Bucket=copy.name)
+
+    def first_copy(*command: str) -> Figures:
+        shutil.rmtree(server.objects / copy.name, ignore_errors=True)
+        shutil.rmtree(server.objects / server.bucket / "history", ignore_errors=True)  # The mirror's status.
+        copy.client.create_bucket(Bucket=copy.name)
+        figures = timed(list(command), environment)
+        assert copy.keys("backups/") == made.bucket.keys("backups/")
+        return figures
+
     with bucket_secret(kube, secret_values(server.environment(S3_ENDPOINT=url, S3_BUCKET=copy.name))) as secret:
         step = [str(Path(sys.executable).with_name("step")), "mirror-backups", "--namespace=tiphys", "--cluster=shop"]
-        mirror = timed([*step, f"--to-bucket={secret}"], environment)
+        sides = {
+            "rclone": partial(first_copy, rclone.program(), "copy", f"a:{server.bucket}", "b:copy"),
+            "mirror": partial(first_copy, *step, f"--to-bucket={secret}"),
+        }
+        results = take_turns(sides, rounds)
         follow = [*step, f"--to-bucket={secret}", "--follow=true"]
         with subprocess.Popen(follow, env=environment, stderr=subprocess.DEVNULL) as follower:
             try:
                 seen = lags(made, copy)
             finally:
                 follower.terminate()
-    assert copy.keys("backups/") == made.bucket.keys("backups/")
-    shutil.rmtree(server.objects / copy.name)
-    lag = {"median": statistics.median(seen), "max": max(seen)}
-    return {"mirror": mirror, "rclone": rclone, "ratio": round(mirror["seconds"] / rclone["seconds"], 2), "lag": lag}
+    return {**results, "lag": {"median": statistics.median(seen), "max": max(seen)}}
 
 
 @click.command()
 @click.option("--megabytes", default=2000)
 @click.option("--pieces", default=5000)
 @click.option("--delay-ms", "delays", multiple=True, type=int, default=[0, 30])
-def main(megabytes: int, pieces: int, delays: list[int]) -> None:
-    if code := install(["rclone"]):
-        sys.exit(code)
+@click.option("--rounds", default=5)
+def main(megabytes: int, pieces: int, delays: list[int], rounds: int) -> None:
     with (
         tempfile.TemporaryDirectory(prefix="tiphys-bench-") as name,
         faulty_s3(Path(name), "127.0.0.1") as (server, _),
@@ -113,7 +113,7 @@ def main(megabytes: int, pieces: int, delays: list[int]) -> None:
         made = fill(bucket_of(server.environment()), megabytes, pieces)
         for delay in delays:
             with slow_proxy((server.host, server.port), delay / 1000) if delay else nullcontext(server.url) as url:
-                results = measure(kube, server, made, url)
+                results = measure(kube, server, made, url, rounds)
             size = {"megabytes": megabytes, "pieces": pieces, "delay_ms": delay}
             print(json.dumps({"bench": "mirror", **size, **results}), flush=True)
 

@@ -1,7 +1,7 @@
-"""Measures a mirror's search for lost objects in a large archive, and counts the requests of an idle day.
+"""Measures a mirror's search for lost objects in a large archive.
 
-Usage: ``python bench/mirror_presence.py [--pieces 100000]``. Prints JSON lines. It starts its own S3 server, and writes
-the pieces into that server's folder. A day is calculated from one of each pass and its interval.
+Usage: ``python bench/mirror_presence.py [--pieces 100000]``. Prints one JSON line. It starts its own S3 server, and
+writes the pieces into that server's folder.
 """
 
 import json
@@ -13,7 +13,7 @@ import threading
 import time
 from collections import Counter
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +23,7 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from steps.backups.binlogs.archive.bundles import BUNDLE_PIECES, bundle_key
 from steps.backups.binlogs.archive.documents import encode
-from steps.backups.mirror.status import MirrorStatus, save_status
+from steps.backups.mirror.status import MirrorStatus
 from steps.clients.s3.bucket import Bucket
 from steps.core.threads import start_daemon
 from steps.runbooks.mirror_backups import following
@@ -34,17 +34,15 @@ from tests.help.s3.pieces import GeneratedArchive
 
 COPY = "copy"
 CONTENT = b"x" * 4000
-DAY = 86400
 SINCE_BACKUP = 500
 """The number of pieces after the newest backup."""
 
 
 class Traffic:
-    """Counts a client's requests, and the bytes of its responses. With `is_kms`, each copy has another ETag."""
+    """Counts a client's requests, and the bytes of its responses."""
 
     def __init__(self, bucket: Bucket) -> None:
         self.counts: Counter[str] = Counter()
-        self.is_kms = False
         self._lock = threading.Lock()
         bucket.client.meta.events.register("after-call.s3", self._count)
 
@@ -52,13 +50,10 @@ class Traffic:
         size = parsed.get("ContentLength", 0) if model.has_streaming_output else len(http_response.content)
         with self._lock:
             self.counts.update({model.name: 1, "bytes": size})
-        if self.is_kms and parsed.get("Name") == COPY:
-            for each in parsed.get("Contents", []):
-                each["ETag"] = '"kms"'
 
 
 def fill(server: Server, made: GeneratedArchive, pieces: int) -> None:
-    """Store pieces on both sides at the same time. That is the worst case if their ETags differ."""
+    """Store pieces on both sides."""
 
     def store(key: str, content: bytes) -> None:
         original, copy = (server.objects / bucket / key for bucket in (server.bucket, COPY))
@@ -114,32 +109,6 @@ def full_check(mirror: Mirror, made: GeneratedArchive, traffic: Traffic) -> dict
     }
 
 
-def idle_day(mirror: Mirror, made: GeneratedArchive, traffic: Traffic) -> dict[str, int]:
-    follower = following.Follower(mirror)
-    mirror._audit.positions.clear()  # Both days compare the same page.
-
-    def copy_archiver_status() -> None:
-        status = made.archive.extent().status
-        later = status.written + timedelta(seconds=following.BINLOG_SECONDS)
-        made.archive.save_status(replace(status, written=later, complete_until=later))
-        mirror.copy_binlogs()
-
-    passes = [
-        (following.AUDIT_SECONDS, follower._follow_backups),  # The first call has an audit and a check of presence.
-        (following.BACKUP_SECONDS, follower._follow_backups),
-        (following.AUDIT_SECONDS, lambda: mirror.watch(0)),  # One more such check is due between two audits.
-        (following.WATCH_SECONDS, lambda: mirror.watch(DAY)),
-        (following.BINLOG_SECONDS, copy_archiver_status),
-        (following.STATUS_SECONDS, lambda: save_status(mirror.sides.source, "tiphys", "shop", mirror.status())),
-    ]
-    day: Counter[str] = Counter()
-    for interval, run_pass in passes:
-        traffic.counts.clear()
-        run_pass()
-        day.update({name: round(count * DAY / interval) for name, count in traffic.counts.items()})
-    return {"requests": day.total() - day["bytes"], **day}
-
-
 @click.command()
 @click.option("--pieces", default=100_000, type=click.IntRange(2 * SINCE_BACKUP))
 def main(pieces: int) -> None:
@@ -155,9 +124,6 @@ def main(pieces: int) -> None:
         print(
             json.dumps({"bench": "mirror-presence", "pieces": pieces, **full_check(mirror, made, traffic)}), flush=True
         )
-        for is_kms in (False, True):
-            traffic.is_kms = is_kms
-            print(json.dumps({"bench": "mirror-idle-day", "kms": is_kms, **idle_day(mirror, made, traffic)}))
 
 
 if __name__ == "__main__":

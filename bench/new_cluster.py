@@ -3,8 +3,8 @@
 The time for each method includes deploying the cluster. The methods are ``restore`` with and without cloning, and
 ``deploy-cluster`` followed by ``mysql`` or, if it is on the PATH, by MySQL Shell.
 
-Usage: ``python bench/new_cluster.py [--rows 1850000] [--against mysqlsh] [--rounds 1]``. Prints one JSON line.
-It starts its own local platform.
+Usage: ``python bench/new_cluster.py [--rows 1850000] [--shape posts] [--against mysqlsh] [--rounds 1]``.
+It starts its own local platform, and prints one JSON line.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ import click
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from backup_parts.other_tools import SCHEMA, TOOLS, Tool
+from backup_parts.shapes import TABLES, create_table, table_names
 
 from steps.backups.restoring.primary import wait_for_primary
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
@@ -31,7 +32,6 @@ from steps.cluster.model.credentials import root_credentials
 from steps.cluster.operations.creation.old_volumes import claim_of
 from steps.cluster.state.replication_wait import wait_until_applied
 from steps.cluster.state.topology import read_topology
-from steps.runbooks.load_sample_data.data import TABLES
 from tests.help.scenarios.platform_run import Platform, start, stop
 
 SOURCE = "source"
@@ -48,8 +48,19 @@ def checksums(platform: Platform, cluster: str) -> list[object]:
     found: list[object] = []
     for member in read_topology(platform.kube, cluster).members:
         with session(member.address, SERVER_PORT, primary(platform, cluster)[1], read_timeout=PATIENCE) as connection:
-            found.append(query(connection, "CHECKSUM TABLE " + ", ".join(f"{SCHEMA}.{table}" for table in TABLES)))
+            found.append(query(connection, "CHECKSUM TABLE " + ", ".join(table_names(connection))))
     return found
+
+
+def fill(platform: Platform, shape: str | None, rows: int) -> None:
+    if shape is None:
+        platform.succeeds("load-sample-data", PATIENCE, cluster=SOURCE, rows=rows)
+        return
+    host, login = primary(platform, SOURCE)
+    with session(host, SERVER_PORT, login, read_timeout=PATIENCE) as connection:
+        query(connection, "SET SESSION sql_log_bin = 0")  # A group would reject so large a transaction.
+        create_table(connection, shape, rows)
+        query(connection, f"ANALYZE TABLE {SCHEMA}.{shape}")
 
 
 def restore(clone: str, platform: Platform, cluster: str) -> None:
@@ -88,12 +99,13 @@ def timed(side: Callable[[Platform, str], None], platform: Platform, cluster: st
     help="Restore methods to compare with cloning.",
 )
 @click.option("--rounds", default=1, help="Number of times that each method runs.")
-def main(rows: int, against: tuple[str, ...], rounds: int) -> None:
+@click.option("--shape", type=click.Choice(list(TABLES)), help="A table to use instead of the sample data.")
+def main(rows: int, against: tuple[str, ...], rounds: int, shape: str | None) -> None:
     """Time each restore method, and print the ratios of the median times."""
     platform = start()
     try:
         platform.succeeds("deploy-cluster", cluster=SOURCE, servers=1, routers=0)
-        platform.succeeds("load-sample-data", PATIENCE, cluster=SOURCE, rows=rows)
+        fill(platform, shape, rows)
         platform.succeeds("backup", PATIENCE, cluster=SOURCE)
         sides = {"cloned": partial(restore, "always"), "replicated": partial(restore, "never")}
         with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as folder:

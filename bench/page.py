@@ -55,6 +55,12 @@ class Measurements:
         lines = [line for line in file.read_text().splitlines() if line.startswith("{")]
         return [json.loads(line) | {"command": f"`{command}`"} for line in lines]
 
+    def compare(self, label: str, ours: dict[str, float], theirs: dict[str, float]) -> str:
+        """Return the ratio of two medians, with a mark if the times of the two sides overlap."""
+        do_overlap = max(ours["fastest"], theirs["fastest"]) <= min(ours["slowest"], theirs["slowest"])
+        ratio = self.ratio(label, ours["seconds"], theirs["seconds"])
+        return f"{ratio} (a tie)" if do_overlap else ratio
+
     def ratio(self, label: str, ours: float, theirs: float) -> str:
         self.ratios[label] = ours / theirs
         return f"{ours / theirs:.2f}"
@@ -94,13 +100,14 @@ def main(small: bool) -> None:
         raise click.ClickException(f"Install {' and '.join(missing)} from your distribution's packages.")
     if not small and output("git", "status", "--porcelain", "--", "*.py", "*.lua"):
         raise click.ClickException("The page names a commit, but the code has changed. Commit it first.")
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # The step image has compiled modules too.
     commit = output("git", "rev-parse", "--short=8", "HEAD")
     measurements = Measurements(PROJECT / "build/bench" / commit, small)
     measurements.folder.mkdir(parents=True, exist_ok=True)
     loader = jinja2.FileSystemLoader(PROJECT / "bench/page_parts")
     templates = jinja2.Environment(loader=loader, undefined=jinja2.StrictUndefined, line_statement_prefix="%")
     templates.filters["s"] = seconds
-    templates.globals.update(run=measurements.run, ratio=measurements.ratio)
+    templates.globals.update(run=measurements.run, ratio=measurements.ratio, compare=measurements.compare)
     context = {"commit": commit, "machine": describe_machine(), "versions": versions()}
     page = templates.get_template("benchmarks.md.j2").make_module(context)
     files = {

@@ -1,11 +1,11 @@
 """Compares physical backups with dumps and with a native ``CLONE INSTANCE``, on the same data in one run.
 
 Each Tiphys operation runs in its own process, so that its CPU time and peak memory can be measured. A backup's time
-includes the start of that process, and is compared with the native clone alone. A restore's time includes the start of
-the server on the cloned directory, and is compared with the native clone and the same start.
+includes the start of that process, and is compared with a native clone that is compressed and uploaded. A restore's
+time includes the start of the server on the cloned directory, and is compared with the native clone and the same start.
 
 Usage: ``python bench/physical.py [--megabytes 3000] [--copies 1] [--tables 0] [--physical-only | --backup-only]
-[--baseline FOLDER]``.
+[--baseline FOLDER] [--rounds 1]``.
 It starts its own servers and prints one JSON line.
 """
 
@@ -22,6 +22,7 @@ import time
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -30,7 +31,10 @@ import click
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
+from backup_parts.turns import Figures, take_turns
+
 from steps.clients.mysql.connection import query, session
+from steps.clients.s3.bucket import Bucket
 from tests.help.backups.physical import (
     CLONING,
     COPY,
@@ -43,7 +47,7 @@ from tests.help.backups.physical import (
     s3_environment,
     sql,
 )
-from tests.help.backups.server import versity_bucket
+from tests.help.backups.server import clear_bucket, versity_bucket
 from tests.help.mysql.group import ROOT, Server
 
 IMPORTS = """
@@ -156,6 +160,20 @@ def copy_orders(source: Server, name: str) -> None:
     sql(SOURCE, f"ALTER TABLE bench.{name} IMPORT TABLESPACE")
 
 
+def clone_and_upload(folder: Path, bucket: Bucket) -> Figures:
+    """Do a backup's job with MySQL's own means, except for the encryption."""
+    started = time.monotonic()
+    data = clone_from(SimpleNamespace(host=SOURCE, port=3306, credentials=ROOT), folder, REPLICA)
+    cloned = time.monotonic()
+    with subprocess.Popen(["tar", "-C", data, "-I", "zstd -1 -T0", "-c", "."], stdout=subprocess.PIPE) as archive:
+        bucket.client.upload_fileobj(archive.stdout, bucket.name, "clone.tar.zst")
+    assert archive.returncode == 0
+    seconds = time.monotonic() - started
+    shutil.rmtree(data)
+    stored_mb = round(sum(bucket.keys("clone.tar.zst").values()) / 1e6)
+    return {"seconds": seconds, "local_seconds": cloned - started, "stored_mb": stored_mb}
+
+
 @click.command()
 @click.option("--megabytes", default=3000, help="Approximate size of the table and its secondary indexes.")
 @click.option("--copies", default=1, help="Number of copies of the table.")
@@ -167,8 +185,9 @@ def copy_orders(source: Server, name: str) -> None:
     type=click.Path(exists=True, file_okay=False, path_type=Path),
     help="Source folder of an earlier release, whose physical backup is also measured.",
 )
+@click.option("--rounds", type=click.IntRange(1), default=1, help="Number of physical backups by each side.")
 def main(  # noqa: C901
-    megabytes: int, copies: int, tables: int, physical_only: bool, backup_only: bool, baseline: Path | None
+    megabytes: int, copies: int, tables: int, physical_only: bool, backup_only: bool, baseline: Path | None, rounds: int
 ) -> None:
     """Measure the backup and restore of a dump and of a physical backup, and also a native clone."""
     if physical_only and backup_only:
@@ -193,11 +212,12 @@ def main(  # noqa: C901
 
         expected, backups = contents(SOURCE), {}
 
-        def back_up(kind: str, release: Path | None = None) -> None:
+        def back_up(kind: str, release: Path | None = None) -> Figures:
             result, code = results[f"{kind}_backup"], BACK_UP if release else BACKUP_IMPORTS + BACK_UP
             with measured(result, server=source), step(result, code, SOURCE, kind, release=release) as backups[kind]:
                 pass
             result["stored_mb"] = round(sum(bucket.keys(f"backups/{backups[kind]}/").values()) / 1e6)
+            return dict(result)
 
         def clone(name: str, host: str, port: int) -> None:
             started = time.monotonic()
@@ -208,7 +228,10 @@ def main(  # noqa: C901
                 results[name]["seconds_until_started"] = round(time.monotonic() - started, 2)
                 assert contents(COPY) == expected
 
-        back_up("physical")
+        sides = {"physical_backup": partial(back_up, "physical")}
+        if not physical_only:
+            sides["native_backup"] = partial(clone_and_upload, folder / "clone", bucket)
+        results |= take_turns(sides, rounds, partial(clear_bucket, bucket))
         backup = results["physical_backup"]
         if baseline:
             back_up("baseline", baseline)
@@ -221,7 +244,7 @@ def main(  # noqa: C901
             sql(SOURCE, *(f"DROP TABLE bench.{name}" for name in filled))
         else:
             clone("native_clone", SOURCE, 3306)
-            results["backup_relative_to_native"] = round(backup["seconds"] / results["native_clone"]["seconds"], 2)
+            results["backup_relative_to_native"] = round(backup["seconds"] / results["native_backup"]["seconds"], 2)
         if not backup_only:
             with step(results["physical_restore"], SERVE, DONOR, backups["physical"]):
                 clone("physical_restore", DONOR, 3307)

@@ -117,6 +117,7 @@ def busy(switches: int, default_switches: int) -> None:
                     click.echo(f"{run.phase}: {run.outputs.get('summary')}", err=True)
                     if run.phase == "Succeeded":
                         return application.history.downtime(Period(began, time.monotonic()))
+                    click.echo(platform.logs(run), err=True)
                 raise click.ClickException(platform.logs(run))
 
             for side, (count, parameters) in sides.items():

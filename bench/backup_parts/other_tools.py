@@ -37,7 +37,7 @@ class Tool(NamedTuple):
     load: Callable[[str, Credentials, Path], None]
 
 
-def client(program: str, host: str, login: Credentials, *words: str, **streams: IO[bytes]) -> None:
+def client(program: str, host: str, login: Credentials, *words: str, **streams: IO[bytes] | bytes) -> None:
     mysql = packages.find()
     command = mysql.command(program, "--no-defaults", "-h", host, "-u", login.user, *words)
     subprocess.run(command, env={**os.environ, **mysql.environment, "MYSQL_PWD": login.password}, check=True, **streams)

@@ -1,4 +1,4 @@
-"""The data of the dump benchmark: narrow rows, and tables with text keys, long texts, JSON documents and files."""
+"""The data of the dump benchmark: narrow rows, text keys, long texts, JSON documents, files and many small tables."""
 
 from __future__ import annotations
 
@@ -45,10 +45,18 @@ TABLES = {
         " 'seen', '2025-06-30T08:15:00Z', 'flags', JSON_ARRAY('x', 'y'), 'trace', SHA2(n, 256))",
     ),
     "files": Shape(50_000, "id INT PRIMARY KEY, image BLOB", f"n, CONCAT({', '.join(['RANDOM_BYTES(1024)'] * 4)})"),
+    "blobs": Shape(
+        50_000,
+        "id INT PRIMARY KEY, page BLOB",
+        f"n, CONCAT(SHA2(n, 256), REPEAT({_PARAGRAPH}, 50 + n % 7))",
+    ),
 }
 NARROW = "narrow"
 NARROW_ROWS = 3_700_000
-SHAPES = (NARROW, *TABLES)
+MANY = "tables"
+MANY_TABLES = 1000
+SMALL_ROWS = 20
+SHAPES = (NARROW, *TABLES, MANY)
 GENERATED_ROWS = 200_000
 """Number of rows to generate with `load-sample-data`. Further rows are copied on the server, which is faster."""
 
@@ -65,6 +73,8 @@ def create(address: str, name: str, scale: float) -> None:
                 fill(alone(address), ROOT, SCHEMA, DataSet(rows // times, 1), parallel=2, replace=True)
             query(connection, f"DROP TABLE {SCHEMA}.tiphys_sample_data")
             multiply(connection, times)
+        elif name == MANY:
+            create_small_tables(connection, int(MANY_TABLES * scale))
         else:
             create_table(connection, name, int(TABLES[name].rows * scale))
         query(connection, f"ANALYZE TABLE {', '.join(table_names(connection))}")
@@ -76,6 +86,13 @@ def create_table(connection: Any, name: str, rows: int) -> None:
     query(connection, f"CREATE SCHEMA {SCHEMA}")
     query(connection, f"CREATE TABLE {SCHEMA}.{name} ({TABLES[name].columns})")
     query(connection, f"INSERT INTO {SCHEMA}.{name} {numbers} SELECT {TABLES[name].values} FROM numbers")
+
+
+def create_small_tables(connection: Any, count: int) -> None:
+    create_table(connection, "orders", SMALL_ROWS)
+    for number in range(1, count):
+        query(connection, f"CREATE TABLE {SCHEMA}.orders{number} LIKE {SCHEMA}.orders")
+        query(connection, f"INSERT INTO {SCHEMA}.orders{number} SELECT * FROM {SCHEMA}.orders")
 
 
 def multiply(connection: Any, times: int) -> None:

@@ -15,14 +15,13 @@ from pathlib import Path
 
 from restore import s3_environment
 
+from backup_parts import rclone
 from backup_parts.other_tools import SCHEMA, Tool, client
 from backup_parts.shapes import table_names
+from backup_parts.turns import Figures
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.s3.bucket import Bucket
 from tests.help.mysql.group import ROOT
-
-Figures = dict[str, float]
-TRANSFERS = 4
 
 
 @dataclass
@@ -34,7 +33,7 @@ class Tiphys:
     backup: str = ""
 
     def dump(self) -> Figures:
-        return self._run()
+        return self._run() | stored(self.bucket, f"backups/{self.backup}/")
 
     def load(self) -> Figures:
         return self._run(self.backup)
@@ -52,7 +51,7 @@ class Tiphys:
 
 @dataclass
 class FolderTool:
-    """A tool that writes a folder. boto3 transfers its files, and `local_seconds` is the time without that."""
+    """A tool that writes a folder. rclone transfers its files, and `local_seconds` is the time without that."""
 
     address: str
     bucket: Bucket
@@ -60,22 +59,24 @@ class FolderTool:
     tool: Tool
 
     def dump(self) -> Figures:
-        def upload(file: Path) -> None:
-            self.bucket.client.upload_file(file, self.bucket.name, f"{self.name}/{file.name}")
-
-        with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as folder, ThreadPoolExecutor(TRANSFERS) as pool:
+        with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as folder:
             local = timed(lambda: self.tool.dump(self.address, ROOT, Path(folder)))
-            transfer = timed(lambda: list(pool.map(upload, Path(folder).iterdir())))
-        return {"seconds": local + transfer, "local_seconds": local}
+            transfer = self._transfer(folder, f"a:{self.bucket.name}/{self.name}")
+        return {"seconds": local + transfer, "local_seconds": local, **stored(self.bucket, f"{self.name}/")}
 
     def load(self) -> Figures:
-        def download(key: str) -> None:
-            self.bucket.client.download_file(self.bucket.name, key, Path(folder, Path(key).name))
-
-        with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as folder, ThreadPoolExecutor(TRANSFERS) as pool:
-            transfer = timed(lambda: list(pool.map(download, self.bucket.keys(f"{self.name}/"))))
+        with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as folder:
+            transfer = self._transfer(f"a:{self.bucket.name}/{self.name}", folder)
             local = timed(lambda: self.tool.load(self.address, ROOT, Path(folder)))
         return {"seconds": local + transfer, "local_seconds": local}
+
+    def _transfer(self, source: str, target: str) -> float:
+        rclone.program()
+        return timed(lambda: rclone.copy(source, target, s3_environment(self.bucket.client.meta.endpoint_url)))
+
+
+def stored(bucket: Bucket, prefix: str) -> Figures:
+    return {"stored_mb": sum(bucket.keys(prefix).values()) / 1e6}
 
 
 def mysqldump(address: str, bucket: Bucket) -> Figures:
@@ -90,7 +91,7 @@ def mysqldump(address: str, bucket: Bucket) -> Figures:
             )
         upload.result()
     assert zstd.returncode == 0
-    return {"seconds": time.monotonic() - started}
+    return {"seconds": time.monotonic() - started, **stored(bucket, "mysqldump.sql.zst")}
 
 
 def plain_read(address: str) -> Callable[[], Figures]:
@@ -106,7 +107,8 @@ def plain_read(address: str) -> Callable[[], Figures]:
             upper.append(f"SELECT * FROM {table} WHERE {key} >= {literal}")
 
     def read(statements: list[str]) -> None:
-        client("mysql", address, ROOT, "--quick", "--raw", "-NBe", ";".join(statements), stdout=subprocess.DEVNULL)
+        script = ";\n".join(statements).encode()
+        client("mysql", address, ROOT, "--quick", "--raw", "-NB", input=script, stdout=subprocess.DEVNULL)
 
     def read_both() -> Figures:
         with ThreadPoolExecutor(2) as pool:

@@ -8,13 +8,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
 _METHODS = (b"GET /", b"PUT /", b"HEAD /", b"POST /", b"DELETE /")
+_CONTINUE = b"HTTP/1.1 100 "
+"""A client that waits for this response before it sends a body needs a second round trip."""
 
 
 def _relay(source: socket.socket, target: socket.socket, seconds: float) -> None:
     with suppress(OSError):
         target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         while data := source.recv(1 << 18):
-            if data.startswith(_METHODS):
+            if data.startswith((*_METHODS, _CONTINUE)):
                 time.sleep(seconds)
             target.sendall(data)
         target.shutdown(socket.SHUT_WR)
@@ -28,7 +30,7 @@ def slow_proxy(address: tuple[str, int], seconds: float) -> Iterator[str]:
         def handle(self) -> None:
             with socket.create_connection(address) as server:
                 threading.Thread(target=_relay, args=(self.request, server, seconds), daemon=True).start()
-                _relay(server, self.request, 0)
+                _relay(server, self.request, seconds)
 
     class Proxy(socketserver.ThreadingTCPServer):
         daemon_threads = True
