@@ -114,10 +114,9 @@ def busy(switches: int, default_switches: int) -> None:
                     name = platform.submit("switch-primary", cluster="shop", measure=False, **parameters)
                     run = platform.ended(name, 600)
                     wait_for_writes(application, 30)
-                    click.echo(f"{run.phase}: {run.outputs.get('summary')}", err=True)
+                    click.echo(f"{run.phase}: {run.outputs.get('summary') or run.outputs.get('next')}", err=True)
                     if run.phase == "Succeeded":
                         return application.history.downtime(Period(began, time.monotonic()))
-                    click.echo(platform.logs(run), err=True)
                 raise click.ClickException(platform.logs(run))
 
             for side, (count, parameters) in sides.items():
