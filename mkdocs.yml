@@ -38,6 +38,24 @@ exclude_docs: |
 not_in_nav: |
   repository/*
   runbooks/*
+  # Released programs print these addresses, so each page points to its successor.
+  /auto-repair.md
+  /busy-switch.md
+  /deleted-cluster.md
+  /game-day.md
+  /gitops.md
+  /kustomize.md
+  /multi-primary.md
+  /node-drain-drill.md
+  /physical-restore.md
+  /profiles.md
+  /replace-tables.md
+  /rolling-restart.md
+  /set-config.md
+  /storage.md
+  /teams.md
+  /tls.md
+  /wrong-rows.md
 
 validation:
   omitted_files: warn
@@ -56,13 +74,10 @@ nav:
   - Install:
       - install.md
       - helm.md
-      - kustomize.md
       - platforms.md
-      - teams.md
       - s3.md
       - backup-volume.md
       - shared-bucket.md
-      - tls.md
       - upgrade.md
   - Move in:
       - import.md
@@ -83,17 +98,12 @@ nav:
       - rebuild-member.md
       - incident-report.md
       - advice.md
-      - auto-repair.md
       - troubleshooting.md
   - Recover:
-      - wrong-rows.md
       - undo-transaction.md
       - recover-table.md
-      - replace-tables.md
       - restore.md
-      - physical-restore.md
       - point-in-time.md
-      - deleted-cluster.md
       - disaster-recovery.md
       - restore-reference.md
   - Operate:
@@ -101,18 +111,11 @@ nav:
       - safety.md
       - access.md
       - deploy.md
-      - profiles.md
       - create-database.md
       - credentials.md
-      - set-config.md
       - resources.md
-      - storage.md
       - switch-primary.md
-      - busy-switch.md
-      - rolling-restart.md
       - upgrade-mysql.md
-      - multi-primary.md
-      - gitops.md
   - Monitor:
       - check-cluster.md
       - fleet.md
@@ -126,8 +129,6 @@ nav:
       - alerts.md
   - Drill:
       - failover-drill.md
-      - node-drain-drill.md
-      - game-day.md
       - reports.md
   - Reference:
       - runbooks.md

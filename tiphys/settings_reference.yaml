@@ -27,7 +27,7 @@
       [approval](safety.md#approval).
     tiphys.dev/protected: >-
       Any value other than `off`, `false` or `no` makes [every change](safety.md#protected-clusters) need an approval.
-    tiphys.dev/game-day: "`on` enables a weekly [game day](game-day.md)."
+    tiphys.dev/game-day: "`on` enables a weekly [game day](failover-drill.md#game-day)."
     tiphys.dev/compare-members: "`on` enables a weekly [comparison of the members](compare-members.md#every-week)."
     tiphys.dev/join-guard: "`on` keeps the [join guard](join-guard.md) running."
     tiphys.dev/incidents: >-
@@ -48,10 +48,10 @@
     tiphys.dev/prune-backups: The [retention rules](prune.md), such as `keep-daily=14 keep-monthly=12`.
     tiphys.dev/archive-binlogs: The parameters of the [binlog archiver](binlogs.md), such as `max-lag-seconds=60`.
     tiphys.dev/mirror-backups: The parameters of a [mirror](mirror.md) that follows continuously, such as `to-bucket=offsite`.
-    tiphys.dev/game-day: The parameters of the weekly [game day](game-day.md#every-week).
+    tiphys.dev/game-day: The parameters of the weekly [game day](failover-drill.md#every-week).
     tiphys.dev/compare-members: The parameters of the weekly [comparison](compare-members.md#every-week).
     tiphys.dev/app-url: The default URL for measuring [application downtime](reports.md#application-downtime).
-    tiphys.dev/auto-repair: The runbooks that may [start automatically](auto-repair.md), separated by commas or spaces.
+    tiphys.dev/auto-repair: The runbooks that may [start automatically](advice.md#automatic-repairs), separated by commas or spaces.
     tiphys.dev/auto-repair-keep-binlogs: The age below which an automatic purge keeps binlogs. The default is `24h`.
     tiphys.dev/auto-repair-max-storage: The largest volume that an automatic resize may request, such as `200Gi`.
 
@@ -67,14 +67,14 @@
     drills: >-
       The [kill switch](safety.md#stopping-a-run). `off`, or any other value except `on`, aborts and refuses drills. An
       absent key means `on`.
-    auto-repair: The same switch for [automatic repairs](auto-repair.md).
+    auto-repair: The same switch for [automatic repairs](advice.md#automatic-repairs).
     max-concurrent-runs: The number of [slots](safety.md#locks) for work across all clusters.
     max-concurrent-dry-runs: The number of slots for dry runs.
-    mysql-tls-verify: "`on` [verifies the certificates](tls.md) of MySQL servers and Routers."
+    mysql-tls-verify: "`on` [verifies the certificates](platforms.md#tls) of MySQL servers and Routers."
     require-encryption: "`on` [refuses unencrypted data](backups.md#require-encryption). An invalid value counts as `on`."
     clone-networks: >-
       Further addresses or networks, separated by commas, that may clone a backup during a
-      [physical restore](physical-restore.md). A service mesh or NAT can make this necessary.
+      [physical restore](physical-backups.md#restore-a-physical-backup). A service mesh or NAT can make this necessary.
     report-retention-days: "The days after which [reports](prune.md#reports) are deleted. Default: 0, which keeps them."
     argo-ui-url: The address of the Argo UI. Notifications then link to the run and its report.
     notify-successes: >-
@@ -99,7 +99,7 @@
   column: name
   keys:
     tiphys-clusters: The [declared labels and annotations](fleet.md#declared-clusters), with one key per cluster.
-    tiphys-profiles: The [profiles](profiles.md) of new clusters, with one key per profile.
+    tiphys-profiles: The [profiles](deploy.md#profiles) of new clusters, with one key per profile.
     CLUSTER-verify-queries: Your own queries for the [verification](verify.md) of a cluster's backups.
     tiphys-artifacts: The artifact repository in which Argo stores [reports](s3.md#reports).
     tiphys-install: The saved options of `tiphys install`.
@@ -178,10 +178,10 @@
     artifactRepository.useCABundle: "`true` uses `caBundle` from the S3 Secret."
     settings: Keys of the ConfigMap [`tiphys-settings`](#tiphys-settings), except `drills`.
     clusters: The `labels` and `annotations` of [declared clusters](fleet.md#declared-clusters), by cluster name.
-    profiles: The [profiles](profiles.md) of new clusters, by name.
+    profiles: The [profiles](deploy.md#profiles) of new clusters, by name.
     argo.instanceID: The [instance ID](install.md#argos-settings) of Argo's controller.
     delegation.enabled: "`true` adds the policy and the Roles of [delegation](access.md#upgrades-and-removal)."
-    nodePermissions.enabled: "`true` grants the [node permissions](teams.md#node-permissions). Read their warning first."
+    nodePermissions.enabled: "`true` grants the [node permissions](shared-bucket.md#node-permissions). Read their warning first."
     events.enabled: "`true` installs the [webhook](webhook.md), which needs Argo Events."
     events.namespace: The namespace of a [shared bus](webhook.md#a-shared-bus). By default, the chart creates a bus.
     events.existingSecret: Another name for the Secret with the webhook's token.

@@ -1,5 +1,5 @@
 # Denies the deletion of an InnoDBCluster that has the label tiphys.dev/protected, in all namespaces.
-# It needs Kubernetes 1.30. See docs/deleted-cluster.md for its limits.
+# It needs Kubernetes 1.30. See docs/restore.md#the-cluster-was-deleted for its limits.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

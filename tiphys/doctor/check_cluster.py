@@ -53,7 +53,7 @@ def storage_class(kube: Kube) -> Finding:
     if kube.where.platform is not None:
         return Finding("storage-class", OK, "not needed on the local platform")
     fix = (
-        "name a class in the default profile (docs/profiles.md), or mark one as the default:",
+        "name a class in the default profile (docs/deploy.md#profiles), or mark one as the default:",
         kubectl(f"annotate storageclass NAME {DEFAULT_CLASS}=true"),
     )
     try:

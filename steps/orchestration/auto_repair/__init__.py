@@ -1,1 +1,1 @@
-"""The parts of automatic repairs that other runbooks use. See docs/auto-repair.md."""
+"""The parts of automatic repairs that other runbooks use. See docs/advice.md#automatic-repairs."""

@@ -181,7 +181,13 @@ def test_index_and_navigation_have_the_same_pages_in_each_part() -> None:
     assert {text.partition("\n")[0]: set(re.findall(r"\]\(([^)#]+)", text)) for text in sections} == parts
     assert re.findall(r"^\| \[([\w ]+)\]", (PROJECT / "README.md").read_text(), re.MULTILINE) == list(parts)
     listed = {"README.md"}.union(*parts.values())
-    assert [page.name for page in (PROJECT / "docs").glob("*.md") if page.name not in listed] == []
+    pages = [page for page in (PROJECT / "docs").glob("*.md") if not page.read_text().startswith("<!-- moved -->")]
+    assert [page.name for page in pages if page.name not in listed] == []
+
+
+def test_no_parameter_says_twice_that_a_webhook_cannot_set_it() -> None:
+    rows = runbook_page(built("restore")).splitlines()
+    assert max(row.count("Cannot be set through a webhook.") for row in rows) == 1
 
 
 @every_page
