@@ -24,6 +24,7 @@ from steps.cluster.operations.event_handover import keeping_events
 from steps.cluster.operations.join_guard import guarding_joins
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state import ledger as ledger_table
+from steps.cluster.state.topology import RECOVERING
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.outputs import report_unchanged
@@ -215,7 +216,7 @@ class Drill:
         address_of = self._sampler.pods.address
         primary = replace(topology.primary, address=address_of(topology.primary.pod))
         for member in topology.members:
-            if member.state == "RECOVERING":
+            if member.state == RECOVERING:
                 located = replace(member, address=address_of(member.pod))
                 self._measurement.end_reason += f"; {describe_backlog(located, primary, self._context.credentials)}"
 

@@ -37,7 +37,7 @@ class Member:
         with self.session() as connection:
             view = query_view(connection)
             executed, purged, microseconds = query(connection, _STATE_SQL)[0]
-        self.online = any(member.id == view.own_id and member.state == "ONLINE" for member in view.members)
+        self.online = any(member.id == view.own_id and member.is_online for member in view.members)
         self.primary = self.online and view.writable
         self.executed, self.purged = GtidSet.parse(executed), GtidSet.parse(purged)
         self.now = EPOCH + timedelta(microseconds=microseconds)

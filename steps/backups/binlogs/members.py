@@ -84,9 +84,7 @@ def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[Me
             # A newly created server may not have the archiver's account or the group configuration yet.
             refusals.append(error)
             return None
-        online = view.has_quorum and any(
-            member.id == view.own_id and member.state == "ONLINE" for member in view.members
-        )
+        online = view.has_quorum and any(member.id == view.own_id and member.is_online for member in view.members)
         return MemberLog(
             pod=pod,
             address=addresses[pod],

@@ -24,7 +24,7 @@ def check_join_guard(cluster: Cluster, topology: Topology, credentials: Credenti
     """Return the finding for a cluster that needs a guard. `cluster` must include its declared labels."""
     if cluster.server_count == 1 or SCRATCH_LABEL in cluster.labels:
         return []
-    online = [member for member in topology.members if member.state == "ONLINE" and member.address]
+    online = topology.online_with_address
     try:
         events = {member.pod: read_guard_event(member, credentials, timeout) for member in online}
         locked_out = [member for member in online if events[member.pod].is_locked_out]

@@ -105,7 +105,7 @@ def judge_members(facts: Facts) -> list[Finding]:
 
 def judge_mode(servers: Sequence[Server], topology: Topology) -> list[Finding]:
     """Warn if the group or an absent member is in multi-primary mode, in which the operator cannot rejoin members."""
-    online = {member.pod for member in topology.members if member.state == "ONLINE"}
+    online = topology.online_pods
     in_multi_primary_mode = sorted(server.pod for server in servers if server.settings.get(SINGLE) == "OFF")
     primaries = [pod for pod in in_multi_primary_mode if pod in online]
     if in_multi_primary_mode and not primaries and topology.primary and topology.primary.pod in topology.views:

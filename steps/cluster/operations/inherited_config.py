@@ -41,8 +41,8 @@ class _Configuration:
 def inherit_configuration(topology: Topology, pod: str, credentials: Credentials) -> None:
     """Copy what all other ONLINE members agree on. What MySQL refuses is logged, and check-cluster reports it."""
     new = topology.member_in_pod(pod)
-    others = [each for each in topology.members if each.state == "ONLINE" and each.address and each.pod != pod]
-    if new is None or new.state != "ONLINE" or not others:
+    others = [each for each in topology.online_with_address if each.pod != pod]
+    if new is None or not new.is_online or not others:
         return
     own = _read(new, credentials)
     theirs = [_read(each, credentials) for each in others]

@@ -46,7 +46,7 @@ def reconcile_guard_events(kube: Kube, cluster: str, *, remove: bool = False) ->
         topology = read_topology(kube, cluster, credentials=credentials)
     except StepError as error:
         return [str(error)]
-    online = [member for member in topology.members if member.state == "ONLINE" and member.address]
+    online = topology.online_with_address
     problems = []
     if len(online) < resource.server_count:
         problems.append(f"Only {len(online)} of {resource.server_count} members are ONLINE.")

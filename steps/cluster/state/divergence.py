@@ -14,7 +14,7 @@ from steps.clients.mysql.binlog.recent_commits import Commit, read_recent_commit
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.cluster.state import ledger as ledger_table
-from steps.cluster.state.topology import Member, Topology, server_addresses
+from steps.cluster.state.topology import ONLINE, Member, Topology, server_addresses
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.text import counted_or_no
@@ -64,14 +64,14 @@ class _State:
 def as_member(topology: Topology, servers: list[Object], pod: str) -> Member:
     """Describe a responding server as an ONLINE member, so that it can be read even if it is outside the group."""
     address = server_addresses(servers).get(pod, "")
-    return Member(topology.views[pod].own_id, address, SERVER_PORT, "ONLINE", "", "", pod, address)
+    return Member(topology.views[pod].own_id, address, SERVER_PORT, ONLINE, "", "", pod, address)
 
 
 def compare_members(topology: Topology, credentials: Credentials) -> MemberComparison:
     """Compare the members' latest common transactions, and any rows that drills left behind. This is read-only."""
     if topology.expected == 1 and len(topology.members) <= 1:
         return MemberComparison()
-    online = [member for member in topology.members if member.state == "ONLINE" and member.address]
+    online = topology.online_with_address
     skipped = {
         pod: "it is not an ONLINE member"
         for pod in {*topology.views, *topology.unreachable} - {member.pod for member in online}

@@ -21,7 +21,7 @@ from steps.clients.mysql.connection import (
 )
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.join_guard import OTHER_EVENTS
-from steps.cluster.state.topology import Member, Topology
+from steps.cluster.state.topology import ONLINE, UNREACHABLE, Member, Topology
 from steps.core.errors import Temporary
 from steps.core.text import join_names
 
@@ -103,7 +103,7 @@ def read_group_events(
     Args:
         recorded: The versions of events that were enabled earlier. They count only if no member knows the status.
     """
-    writers = [each for each in topology.members if (each.role, each.state) == ("PRIMARY", "ONLINE") and each.address]
+    writers = [each for each in topology.members if (each.role, each.state) == ("PRIMARY", ONLINE) and each.address]
     if not writers:
         raise Temporary(f"Cluster {topology.cluster} currently has no primary: {topology.summary()}")
     primary = topology.primary or writers[0]
@@ -155,7 +155,7 @@ def read_events(connection: Connection) -> list[Event]:
 
 
 def _read_member(member: Member, credentials: Credentials, timeout: float) -> list[Event]:
-    if not member.address or member.state == "UNREACHABLE":
+    if not member.address or member.state == UNREACHABLE:
         return []
     try:
         with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=timeout) as connection:

@@ -21,7 +21,11 @@ from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused
 from steps.core.threads import map_in_threads
 
-IN_GROUP = ("ONLINE", "RECOVERING", "UNREACHABLE")
+ONLINE = "ONLINE"
+RECOVERING = "RECOVERING"
+UNREACHABLE = "UNREACHABLE"
+OFFLINE = "OFFLINE"
+IN_GROUP = (ONLINE, RECOVERING, UNREACHABLE)
 """States in which a server is part of the group. A server that is OFFLINE or in ERROR sees only itself."""
 
 VIEW_SQL = (
@@ -56,6 +60,10 @@ class Member:
     pod: str = ""
     address: str = ""
 
+    @property
+    def is_online(self) -> bool:
+        return self.state == ONLINE
+
 
 @dataclass(frozen=True)
 class View:
@@ -79,7 +87,7 @@ class View:
     @property
     def has_quorum(self) -> bool:
         """Whether the reporting server can reach more than half of the group."""
-        reachable = [member for member in self.group if member.state != "UNREACHABLE"]
+        reachable = [member for member in self.group if member.state != UNREACHABLE]
         return 2 * len(reachable) > len(self.group)
 
 
@@ -110,13 +118,26 @@ class Topology:
     @property
     def online(self) -> int:
         """Number of members that are ONLINE in the majority's view."""
-        return sum(member.state == "ONLINE" for member in self.members)
+        return len(self.online_members)
+
+    @property
+    def online_members(self) -> list[Member]:
+        return [member for member in self.members if member.is_online]
+
+    @property
+    def online_with_address(self) -> list[Member]:
+        """The ONLINE members whose pods have an IP address, so that a step can connect to them."""
+        return [member for member in self.online_members if member.address]
+
+    @property
+    def online_pods(self) -> set[str]:
+        return {member.pod for member in self.online_members}
 
     @property
     def secondaries(self) -> tuple[Member, ...]:
         """Members that are ONLINE and not the primary."""
         primary_id = self.primary.id if self.primary else ""
-        return tuple(member for member in self.members if member.state == "ONLINE" and member.id != primary_id)
+        return tuple(member for member in self.online_members if member.id != primary_id)
 
     @property
     def is_whole(self) -> bool:
@@ -131,7 +152,7 @@ class Topology:
         """Return a one-line summary, such as "3/3 ONLINE, primary demo-0"."""
         if not self.members:
             return f"no majority view: {len(self.views)} of {self.expected} servers respond"
-        states = sorted({member.state for member in self.members} - {"ONLINE"})
+        states = sorted({member.state for member in self.members} - {ONLINE})
         others = [f"{sum(m.state == state for m in self.members)} {state}" for state in states]
         leader = f"primary {self.primary.pod or self.primary.host}" if self.primary else "no primary"
         return ", ".join([f"{self.online}/{self.expected} ONLINE", *others, leader])
@@ -214,8 +235,8 @@ def majority_topology(
 
 def _unless_restarted(member: Member, outside: set[str]) -> Member:
     """Believe a primary that says that it is in no group. It can restart before the others notice its crash."""
-    has_restarted = (member.role, member.state) == ("PRIMARY", "ONLINE") and member.id in outside
-    return replace(member, state="OFFLINE", role="") if has_restarted else member
+    has_restarted = (member.role, member.state) == ("PRIMARY", ONLINE) and member.id in outside
+    return replace(member, state=OFFLINE, role="") if has_restarted else member
 
 
 def _elected(holders: list[View], size: int) -> str:
@@ -225,7 +246,7 @@ def _elected(holders: list[View], size: int) -> str:
     """
     votes: dict[str, int] = {}
     for view in holders:
-        primaries = [member.id for member in view.group if member.role == "PRIMARY" and member.state == "ONLINE"]
+        primaries = [member.id for member in view.group if member.role == "PRIMARY" and member.is_online]
         if len(primaries) == 1:
             votes[primaries[0]] = votes.get(primaries[0], 0) + 1
     return next((candidate for candidate, count in votes.items() if 2 * count > size), "")

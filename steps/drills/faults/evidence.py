@@ -124,7 +124,7 @@ def left_group_at(target: Target, evidence: Evidence) -> float | None:
         members = snapshot.topology.members
         if snapshot.at <= evidence.injected_at or not members:
             continue
-        if not any(member.id == target.server and member.state == "ONLINE" for member in members):
+        if not any(member.id == target.server and member.is_online for member in members):
             return snapshot.at
     return None
 

@@ -21,6 +21,7 @@ from steps.clients.mysql.connection import SERVER_PORT
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.cluster_lock import now
 from steps.cluster.model.client import Kube
+from steps.cluster.state.topology import ONLINE
 from steps.core.errors import StepError
 from steps.core.polling import poll
 from steps.drills.faults.evidence import (
@@ -239,6 +240,6 @@ def state_at(target: Target, evidence: Evidence, at: float) -> str:
     for snapshot in evidence.snapshots:
         if snapshot.at >= at and snapshot.topology.members:
             states = [member.state for member in snapshot.topology.members if member.id == target.server]
-            if states != ["ONLINE"]:
+            if states != [ONLINE]:
                 return states[0] if states else "missing from the group"
     return "missing from the group"

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from steps.cluster.state.topology import RECOVERING
 from steps.core.advice import Advice as NextStep
 from steps.core.advice import check_cluster, manual
 from steps.core.report.reading import read_report
@@ -300,7 +301,7 @@ def catch_up_advice(
     pods = {copy.pod for copy in verification.copies if copy.is_behind} if verification else set()
     remedy = "repeat the drill under less load"
     if measurement.end == "timeout" and snapshots:
-        pods |= {member.pod for member in snapshots[-1].topology.members if member.state == "RECOVERING"}
+        pods |= {member.pod for member in snapshots[-1].topology.members if member.state == RECOVERING}
         remedy += " or with a higher timeout-seconds"
     if not pods:
         return None

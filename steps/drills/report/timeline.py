@@ -11,6 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
+from steps.cluster.state.topology import UNREACHABLE
 from steps.drills.faults.evidence import Evidence, Proof, Target, new_primary, quorum_loss, router_recovered
 from steps.drills.faults.samples import GroupSnapshot
 from steps.drills.workload.attempts import Attempt
@@ -129,7 +130,7 @@ def timeline(
     unreachable_at, left_at = None, None
     # Skip the UNREACHABLE and expulsion events in an outage, because there is no majority to report them.
     if not target.outage:
-        unreachable_at = _first_in_state(snapshots, target.server, {"UNREACHABLE"})
+        unreachable_at = _first_in_state(snapshots, target.server, {UNREACHABLE})
         # A primary that restarts quickly is OFFLINE before the group has even noticed its crash.
         left_at = _first_in_state(snapshots, target.server, {"ABSENT", "ERROR"})
     election = new_primary(target, evidence)
@@ -206,7 +207,7 @@ def _state(snapshot: GroupSnapshot, server: str) -> str:
     member = next((member for member in snapshot.topology.members if member.id == server), None)
     if member is None:
         return "ABSENT" if snapshot.topology.members else "UNKNOWN"
-    if member.state != "ONLINE":
+    if not member.is_online:
         return member.state
     primary = snapshot.topology.primary
     return "PRIMARY" if primary is not None and primary.id == server else "SECONDARY"

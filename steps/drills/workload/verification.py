@@ -15,7 +15,7 @@ from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.state import ledger as rows
-from steps.cluster.state.topology import Member, Topology, read_topology
+from steps.cluster.state.topology import RECOVERING, Member, Topology, read_topology
 from steps.core.errors import BadParameters, Temporary
 from steps.core.log import log
 from steps.core.polling import poll
@@ -60,7 +60,7 @@ class LedgerCopy:
     @property
     def is_behind(self) -> bool:
         """Whether the member was not read because it was still applying transactions."""
-        return self.state == "RECOVERING" or (not self.caught_up and self.seconds > 0)
+        return self.state == RECOVERING or (not self.caught_up and self.seconds > 0)
 
 
 @dataclass(frozen=True)
@@ -276,7 +276,7 @@ def _read(
     """Wait for a member to apply the GTID set `executed`, then read its row IDs. The IDs are None on failure."""
     role = "PRIMARY" if topology.primary is not None and member.id == topology.primary.id else "SECONDARY"
     base = LedgerCopy(member.pod, member.id, role, member.state, False, 0.0, 0)
-    if member.state != "ONLINE":
+    if not member.is_online:
         return replace(base, note=f"the member is {member.state}, not ONLINE"), None
     started = time.monotonic()
     try:

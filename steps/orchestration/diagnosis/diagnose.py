@@ -160,7 +160,7 @@ def read_session_causes(
 ) -> SessionCauses:
     topology = snapshot.topology
     cures = Cures(survey.cluster, kube.namespace)
-    members = read_activity([each for each in topology.members if each.address and each.state == "ONLINE"], credentials)
+    members = read_activity(topology.online_with_address, credentials)
     # Without a quorum, every write waits, and ending a session does not help.
     sessions = judge_sessions(members, cures) if topology.quorum else []
     full = read_full_members(topology, credentials, timeout)

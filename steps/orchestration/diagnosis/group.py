@@ -10,6 +10,7 @@ from steps.cluster.operations.repair.errant import with_uuids
 from steps.cluster.operations.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan, replaced, unfenced
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.state.facts.outage import OVERDUE_MINUTES
+from steps.cluster.state.topology import RECOVERING
 from steps.core.advice import Advice, Risk, check_cluster, manual
 from steps.core.submission import submit
 from steps.core.text import join_names, sentence
@@ -126,7 +127,7 @@ def outsider_advice(survey: Survey, plan: Plan, resources: Resources, namespace:
         if survey.pods[each.pod].terminating or (is_new and not (each.accept and status.registered)):
             return [wait_then_check("Wait for the operator", reason, survey.cluster, namespace)]
         return [rebuild_advice(survey.cluster, each)]
-    if joining := [pod for pod, status in survey.servers.items() if status.state == "RECOVERING"]:
+    if joining := [pod for pod, status in survey.servers.items() if status.state == RECOVERING]:
         reason = f"{join_names(joining)} is catching up with the group."
         return [wait_then_check("Wait until it is ONLINE", reason, survey.cluster, namespace)]
     return []

@@ -25,6 +25,7 @@ from steps.cluster.operations.repair.state import Survey
 from steps.cluster.state.facts.outage import DAMAGED, DISK_FULL, why_absent
 from steps.cluster.state.facts.read_volumes import read_volumes
 from steps.cluster.state.facts.values import Server, Volume
+from steps.cluster.state.topology import ONLINE
 from steps.core.advice import Advice, Risk, check_cluster
 from steps.core.documents import lookup
 from steps.core.errors import StepError
@@ -78,7 +79,7 @@ def read_resources(kube: Kube, cluster: Cluster, credentials: Credentials, surve
     for pod, volume in zip(pods, volumes, strict=True):
         name = name_of(pod)
         status = survey.servers.get(name)
-        is_outside_group = status is None or status.state != "ONLINE"
+        is_outside_group = status is None or status.state != ONLINE
         log = _read_server_log(kube, pod, now, is_needed=is_outside_group and not is_on_lost_node(pod))
         if log.last_exit.get("reason") == "OOMKilled":
             if status:

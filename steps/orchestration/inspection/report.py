@@ -172,7 +172,7 @@ def rows(one: CheckedCluster) -> list[dict[str, str]]:
             {
                 "pod": server.pod,
                 "state": f"{member.state} {member.role}".strip() if member else "not in the group",
-                "good": "yes" if member and member.state == "ONLINE" else "",
+                "good": "yes" if member and member.is_online else "",
                 "version": member.version if member else "?",
                 "node": nodes.get(server.pod) or "?",
                 "queue": str(queue.certifying + queue.applying) if queue else "?",

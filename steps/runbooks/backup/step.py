@@ -46,7 +46,7 @@ from steps.cluster.state.divergence import as_member, compare_members
 from steps.cluster.state.events import ENABLED, read_group_events
 from steps.cluster.state.facts.read_facts import read_errant
 from steps.cluster.state.operator.accounts import names_in_secrets
-from steps.cluster.state.topology import QUEUES_SQL, Member, Topology, read_topology
+from steps.cluster.state.topology import QUEUES_SQL, RECOVERING, Member, Topology, read_topology
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import check_cluster, offer
 from steps.core.declare import TargetOptions, option_field, parameter, step
@@ -281,7 +281,7 @@ def _readable_members(
 ) -> tuple[Topology, bool]:
     """Return a topology of the members that may be read, and whether the backup must be marked as diverged."""
     topology, pod = snapshot.topology, options.server or ""
-    online = {member.pod for member in topology.members if member.state == "ONLINE"}
+    online = topology.online_pods
     if options.allow_diverged and pod in topology.views and pod not in online:
         members = (*without(topology, [pod]).members, as_member(topology, snapshot.servers, pod))
         return replace(topology, members=members), True
@@ -457,7 +457,7 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
     must_block = is_second or (source is topology.primary and not job.physical)
     ddl_lock = block_ddl(topology.primary, [source], credentials, job.lock_timeout) if must_block else nullcontext()
     if job.physical:
-        if recovering := [member.pod for member in topology.members if member.state == "RECOVERING"]:
+        if recovering := [member.pod for member in topology.members if member.state == RECOVERING]:
             raise Temporary(
                 f"{recovering[0]} is RECOVERING and may need to clone {source.pod}. Wait until it is ONLINE."
             )

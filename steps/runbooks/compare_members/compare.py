@@ -31,7 +31,7 @@ def online_members(topology: Topology) -> tuple[list[Member], dict[str, str]]:
     Raises:
         Temporary: Fewer than two members can be read.
     """
-    online = [member for member in topology.members if member.state == "ONLINE" and member.pod in topology.views]
+    online = [member for member in topology.online_members if member.pod in topology.views]
     online.sort(key=lambda member: member.role != "PRIMARY")
     if len(online) < 2 or online[0].role != "PRIMARY":
         raise Temporary(

@@ -63,7 +63,7 @@ class Comparison:
     def _compare(self) -> list[str]:
         channel, schemas = self.channel, Schemas.of(self.channel.move)
         with ExitStack() as stack:
-            online = [each for each in self.topology.members if each.state == "ONLINE"]
+            online = self.topology.online_members
             members = {each.pod: [self._connect(stack, each.address) for _ in range(READERS)] for each in online}
             with channel.applier_stopped():
                 snapshot = stack.enter_context(self.source.snapshot(schemas, READERS))

@@ -228,7 +228,7 @@ class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
     def _behavior_blockers(self, source: Connection, move: Move) -> list[Blocker]:
         """Check every ONLINE member, because functions and settings are not replicated."""
         blockers: list[Blocker] = []
-        for member in (each for each in self.snapshot.topology.members if each.state == "ONLINE"):
+        for member in self.snapshot.topology.online_members:
             with Target(member.address, self.credentials).session() as connection:
                 behavior = Behavior(source, connection, Schemas.of(move), self.snapshot)
                 blockers += [*behavior._functions(), *behavior._system_time_zone()]

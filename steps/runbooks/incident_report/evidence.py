@@ -9,7 +9,15 @@ from datetime import datetime
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.cluster.model.resource import Cluster
-from steps.cluster.state.topology import Topology, View, locate_members, majority_topology, server_addresses
+from steps.cluster.state.topology import (
+    OFFLINE,
+    ONLINE,
+    Topology,
+    View,
+    locate_members,
+    majority_topology,
+    server_addresses,
+)
 from steps.core.documents import lookup
 from steps.core.timestamps import parse_time
 
@@ -54,7 +62,7 @@ class MemberState:
     @property
     def state(self) -> str:
         """The member state, such as ONLINE, that the server reports for itself."""
-        return next((member.state for member in self.view.members if member.id == self.view.own_id), "OFFLINE")
+        return next((member.state for member in self.view.members if member.id == self.view.own_id), OFFLINE)
 
 
 @dataclass(frozen=True)
@@ -127,8 +135,8 @@ class Evidence:
         The server's own state is checked too, because the group still lists a member as ONLINE for five seconds after
         it has crashed. A server that refuses the connection with error 1040 has not crashed.
         """
-        agreed = {member.pod for member in self.topology.members if member.state == "ONLINE"}
-        confirmed = {pod for pod, member in self.members.items() if member.state == "ONLINE"}
+        agreed = self.topology.online_pods
+        confirmed = {pod for pod, member in self.members.items() if member.state == ONLINE}
         return sorted(agreed & confirmed.union(self.full))
 
     @property

@@ -17,7 +17,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, sess
 from steps.cluster.model.client import Kube
 from steps.cluster.state.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.state.operator.accounts import operator_login
-from steps.cluster.state.topology import Member, query_view, server_addresses
+from steps.cluster.state.topology import OFFLINE, Member, query_view, server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -60,7 +60,7 @@ class Clone:
         if not (address := server_addresses(pods).get(self.pod)):
             return f"{self.pod} is starting"
         donor = snapshot.topology.member_in_pod(self.donor)
-        if donor is None or donor.state != "ONLINE":
+        if donor is None or not donor.is_online:
             return f"the donor {self.donor} is not ONLINE"
         # A new server has no root account until it has the group's data.
         login = operator_login(self.kube, snapshot.cluster.name, self.credentials)
@@ -98,7 +98,7 @@ class Clone:
                     raise StepError(f"{self.pod} has become the primary.")
                 # The donor's scheduled events and replication channels must not write after the restart.
                 query(connection, "SET PERSIST_ONLY super_read_only = ON, PERSIST_ONLY skip_replica_start = ON")
-                if any(member.state != "OFFLINE" for member in view.members):
+                if any(member.state != OFFLINE for member in view.members):
                     query(connection, "STOP GROUP_REPLICATION")
                 # Group Replication rejects this value, so the operator cannot add the server until it restarts.
                 query(connection, "SET GLOBAL replica_preserve_commit_order = OFF")

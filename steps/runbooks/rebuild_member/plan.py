@@ -111,7 +111,7 @@ def parse_accepted(accept: str | None) -> frozenset[str]:
 
 def donors(topology: Topology, pod: str) -> tuple[Member, ...]:
     """Return all ONLINE members other than `pod`. After its clone, `pod` may catch up from any of them."""
-    return tuple(member for member in topology.members if member.state == "ONLINE" and member.pod != pod)
+    return tuple(member for member in topology.online_members if member.pod != pod)
 
 
 def refusals(facts: Facts, accepted: Collection[str], planned: GtidSet | None = None) -> list[str]:
@@ -244,7 +244,7 @@ def _quorum_refusals(facts: Facts, accepted: Collection[str] = ()) -> list[str]:
 
 
 def _instability(member: Member, facts: Facts) -> str:
-    if member.state != "ONLINE":
+    if not member.is_online:
         return f"is {member.state}"
     return "is being deleted" if member.pod in facts.leaving else "does not respond"
 

@@ -16,6 +16,7 @@ from steps.cluster.operations.repair.plan import Action, Kind, Outsider, Plan, R
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.operations.repair.survey import Surveyor
 from steps.cluster.operations.write_check import prove_write
+from steps.cluster.state.topology import ONLINE
 from steps.core import advice
 from steps.core.errors import Refused, StepError, Temporary, TimedOut, VerdictFail
 from steps.core.log import log
@@ -228,7 +229,7 @@ class Repair:
             for action in plan.actions
             if action.kind is Kind.REJOIN
         ]
-        online = sum(survey.servers[pod].state == "ONLINE" for pod in group)
+        online = sum(survey.servers[pod].state == ONLINE for pod in group)
         headline = (
             f"{survey.cluster} accepted a write {route}. The primary is {plan.source}, and {online} of "
             f"{len(survey.pods)} members are ONLINE."
@@ -271,5 +272,5 @@ def _recovering(survey: Survey) -> list[str]:
     """Return the responding servers that the group has admitted but that are not ONLINE in it yet."""
     group = survey.groups[0]
     admitted = {uuid for pod in group for uuid in survey.servers[pod].peers}
-    online = [pod for pod in group if survey.servers[pod].state == "ONLINE"]
+    online = [pod for pod in group if survey.servers[pod].state == ONLINE]
     return [pod for pod, status in survey.servers.items() if status.uuid in admitted and pod not in online]

@@ -62,7 +62,7 @@ class Servers:
         pods = pods_with_accounts(self._kube, self._cluster.name)
         members = {*topology.views, *topology.unreachable}
         self._present = {name_of(pod) for pod in pods if is_ready(pod)} - members
-        self._present |= {each.pod for each in topology.members if each.state == "ONLINE"} & set(topology.views)
+        self._present |= topology.online_pods & set(topology.views)
         expected = (f"{topology.cluster}-{number}" for number in range(topology.expected))
         return sorted({*expected, *map(name_of, pods)} - self._present)
 

@@ -164,8 +164,8 @@ def _removal_refusals(current: CurrentSize, target: int, allow_outage: bool) -> 
             )
         ]
     remaining = {pod_name(topology.cluster, ordinal) for ordinal in range(target)}
-    online = [member for member in topology.members if member.state == "ONLINE" and member.pod in remaining]
-    unreachable = [member for member in topology.members if member.state != "ONLINE" and member.pod in remaining]
+    online = [member for member in topology.online_members if member.pod in remaining]
+    unreachable = [member for member in topology.members if not member.is_online and member.pod in remaining]
     if len(online) <= len(unreachable):
         return [
             (
@@ -186,6 +186,6 @@ def next_primary(
 
     `weights` and `queued` are passed to :func:`steps.cluster.operations.election.choose_primary`.
     """
-    candidates = [m for m in topology.members if m.state == "ONLINE" and m.pod and m.pod not in removed]
+    candidates = [m for m in topology.online_members if m.pod and m.pod not in removed]
     best = choose_primary(candidates, weights or {}, queued or {})
     return best.pod if best else ""

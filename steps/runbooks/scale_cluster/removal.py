@@ -49,7 +49,7 @@ def check(
     if primary is None:
         return RemovedData(refusals=["the group has no single primary to compare the servers with; run check-cluster"])
     addresses = server_addresses(snapshot.servers)
-    members = {member.pod: member for member in topology.members if member.state == "ONLINE"}
+    members = {member.pod: member for member in topology.online_members}
     for pod in pods:
         try:
             if pod not in topology.views:
@@ -80,7 +80,7 @@ def check(
 
 def lagging(topology: Topology, pod: str, held: GtidSet, credentials: Credentials) -> str:
     """Describe the ONLINE members that have not yet applied `held`, the transactions of `pod`, or return ""."""
-    others = [member for member in topology.members if member.state == "ONLINE" and member.pod != pod]
+    others = [member for member in topology.online_members if member.pod != pod]
     behind = [
         member.pod
         for member in others

@@ -390,7 +390,7 @@ def _routers_unmet(snapshot: ClusterSnapshot, count: int) -> str:
 
 def _join_unmet(snapshot: ClusterSnapshot, pod: str) -> str:
     member = snapshot.topology.member_in_pod(pod)
-    if member is None or member.state != "ONLINE":
+    if member is None or not member.is_online:
         return f"{pod} is {member.state if member else 'not in the group yet'}; {snapshot.topology.summary()}"
     ready = any(name_of(server) == pod and is_ready(server) for server in snapshot.servers)
     return "; ".join(snapshot.pending.reasons()) if ready else f"{pod} is ONLINE, but its pod is not ready yet"

@@ -25,7 +25,7 @@ from steps.runbooks.set_resources.survey import Request, Survey
 def starved_pods(snapshot: ClusterSnapshot) -> list[Object]:
     """Return the pods that are outside the group after an OOM kill, or that have no node."""
     topology = snapshot.topology
-    online = {member.pod for member in topology.members if member.state == "ONLINE"}
+    online = topology.online_pods
     return [
         pod
         for pod in snapshot.servers

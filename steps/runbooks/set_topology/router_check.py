@@ -36,9 +36,7 @@ def write_through(
         TimedOut: A Router did not accept a write, or a member did not receive it.
     """
     routers = [pod for pod in kube.routers(cluster) if is_ready(pod)]
-    primaries = [
-        peer for peer in topology.members if peer.state == "ONLINE" and peer.role == "PRIMARY" and peer.address
-    ]
+    primaries = [peer for peer in topology.online_members if peer.role == "PRIMARY" and peer.address]
     if not routers or not primaries:
         return {}
     deadline = now() + seconds
@@ -59,7 +57,7 @@ def write_through(
                 log("write-verified", router=name_of(pod), server=pods[server])
             # Wait until every member has applied the test rows before the table is dropped.
             for member in topology.members:
-                if member.state == "ONLINE" and member.address:
+                if member.is_online and member.address:
                     _wait_for_rows(member, credentials, len(routers), deadline)
         finally:
             query(connection, f"DROP TABLE IF EXISTS {TABLE}")

@@ -143,7 +143,7 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         lifetime_seconds = parse_lifetime(options.lifetime) if options.lifetime else 0
         topology = self.snapshot.topology
         chosen = topology.member_in_pod(primary) if primary else None
-        if primary and (chosen is None or chosen.state != "ONLINE"):
+        if primary and (chosen is None or not chosen.is_online):
             raise BadParameters(
                 f"No ONLINE member of {self.cluster} runs in pod {primary!r}. The members are: {roles(topology)}."
             )
@@ -225,7 +225,7 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
             topology, mode = found.topology, found.group.mode
         else:
             topology, mode = read_topology(self.kube, self.cluster, credentials=self.credentials), self.mode
-        online = [member for member in topology.members if member.state == "ONLINE"]
+        online = topology.online_members
         expires = self.record.expires if self.record and self.mode else ""
         return SetTopologyOutputs(
             mode=mode.value if mode else "",

@@ -136,8 +136,8 @@ def _requested_candidate(topology: Topology, candidates: Sequence[Candidate], to
     if chosen is None:
         members = ", ".join(f"{member.pod or member.host} ({member.state})" for member in topology.members)
         raise BadParameters(f"No member of {topology.cluster} runs in pod {to!r}. The members are: {members}.")
-    if chosen.member.state != "ONLINE":
-        online = ", ".join(candidate.pod for candidate in candidates if candidate.member.state == "ONLINE")
+    if not chosen.member.is_online:
+        online = ", ".join(candidate.pod for candidate in candidates if candidate.member.is_online)
         raise Refused(
             f"Refused, nothing was changed: {to} is {chosen.member.state}, and only an ONLINE member can be the "
             f"primary. ONLINE secondaries: {online or 'none'}. Wait until it has joined, or specify a different "
@@ -147,7 +147,7 @@ def _requested_candidate(topology: Topology, candidates: Sequence[Candidate], to
 
 
 def _best_candidate(candidates: Sequence[Candidate]) -> Candidate:
-    eligible = [candidate for candidate in candidates if candidate.member.state == "ONLINE" and not candidate.obstacles]
+    eligible = [candidate for candidate in candidates if candidate.member.is_online and not candidate.obstacles]
     if not eligible:
         descriptions = "; ".join(f"{candidate.pod} ({candidate.member.state}): {candidate}" for candidate in candidates)
         raise Refused(

@@ -277,7 +277,7 @@ def candidates(
             continue
         pod = pods.get(member.pod)
         node = str((pod or {}).get("spec", {}).get("nodeName") or "")
-        obstacles = [] if member.state == "ONLINE" else [f"it is {member.state}"]
+        obstacles = [] if member.is_online else [f"it is {member.state}"]
         if pod is None:
             obstacles.append("it matches no pod of the cluster")
         elif problem := why_not_ready(pod):

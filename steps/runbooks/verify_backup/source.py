@@ -52,7 +52,7 @@ def choose_server(cluster: str, addresses: Mapping[str, str], credentials: Crede
         StepError: The selected server is not ONLINE.
     """
     topology = majority_topology(cluster, len(addresses), *read_views(addresses, credentials))
-    online = [member for member in topology.members if member.state == "ONLINE" and member.address]
+    online = topology.online_with_address
     if not online:
         raise Temporary(f"{cluster} has no ONLINE member ({topology.summary()}). Run check-cluster.")
     # A group in multi-primary mode has no single primary, so treat the first ONLINE member as the primary.

@@ -18,7 +18,7 @@ from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.cluster.model.client import Kube
 from steps.cluster.state.operator.pending_work import CREATION_ANNOTATION, registered_servers
-from steps.cluster.state.topology import Topology, server_addresses
+from steps.cluster.state.topology import OFFLINE, Topology, server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core import polling
 from steps.core.errors import StepError
@@ -67,4 +67,4 @@ def _is_left_offline(pod: Object, topology: Topology) -> bool:
     view = topology.views.get(name_of(pod))
     if view is None or is_terminating(pod) or CREATION_ANNOTATION in (pod["metadata"].get("annotations") or {}):
         return False
-    return all(member.state == "OFFLINE" for member in view.members)
+    return all(member.state == OFFLINE for member in view.members)

@@ -56,7 +56,7 @@ def inspect_group(topology: Topology, credentials: Credentials) -> GroupInventor
     servers: dict[str, Server] = {}
     silent: dict[str, str] = {}
     tables: tuple[list[str], list[str], list[str]] | None = None
-    online = [member for member in topology.members if member.state == "ONLINE"]
+    online = topology.online_members
     for member in sorted(online, key=lambda peer: peer.role != "PRIMARY"):
         pod = member.pod or member.host
         if not member.address:

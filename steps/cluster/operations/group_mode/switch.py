@@ -117,7 +117,7 @@ def divergence_refusals(
     if mode is Mode.MULTI:
         advice = "Multi-primary mode makes every member a primary, so run check-cluster and repair it first"
         return [f"{pod} {why}. {advice}" for pod, why in unsound.items()]
-    online = [member.pod for member in topology.members if member.state == "ONLINE" and member.address]
+    online = [member.pod for member in topology.online_with_address]
     parameters = {"cluster": topology.cluster, "mode": mode.value, "accept": ",".join([DIVERGENCE, *needed])}
     return promotion_refusals([preferred] if preferred else online, unsound, "set-topology", "primary", **parameters)
 
@@ -128,7 +128,7 @@ def choose(topology: Topology, credentials: Credentials, preferred: str) -> Memb
     Raises:
         Temporary: No ONLINE member has a pod.
     """
-    online = [member for member in topology.members if member.state == "ONLINE" and member.address]
+    online = topology.online_with_address
     match = next((member for member in online if member.pod == preferred), None)
     if match is not None:
         return match
@@ -141,7 +141,7 @@ def choose(topology: Topology, credentials: Credentials, preferred: str) -> Memb
 
 def _reachable_member(topology: Topology) -> Member:
     """Return an ONLINE member that has an address, preferring the primary."""
-    online = [member for member in topology.members if member.state == "ONLINE" and member.address]
+    online = topology.online_with_address
     if not online:
         raise Temporary(f"No member of {topology.cluster} is reachable: {topology.summary()}. Run check-cluster.")
     return min(online, key=lambda peer: (peer.role != "PRIMARY", peer.pod))
@@ -183,7 +183,7 @@ def _demote_others(
 
 
 def _others(topology: Topology, member: Member) -> list[Member]:
-    return [each for each in topology.members if each.state == "ONLINE" and each.address and each.id != member.id]
+    return [each for each in topology.online_with_address if each.id != member.id]
 
 
 def _lag_refusals(member: Member, topology: Topology, credentials: Credentials) -> list[str]:
@@ -226,17 +226,17 @@ def missing(topology: Topology, mode: Mode, primary: str = "") -> str:
             pod for pod, view in topology.views.items() if view.writable and view.own_id != topology.primary.id
         )
         return f"{', '.join(writable)} also accepts writes" if writable else ""
-    secondaries = [member.pod for member in topology.members if member.state == "ONLINE" and member.role != "PRIMARY"]
+    secondaries = [member.pod for member in topology.online_members if member.role != "PRIMARY"]
     if secondaries:
         return f"the majority does not report {', '.join(secondaries)} as primary ({roles(topology)})"
-    online = {member.id for member in topology.members if member.state == "ONLINE"}
+    online = {member.id for member in topology.online_members}
     read_only = sorted(pod for pod, view in topology.views.items() if view.own_id in online and not view.writable)
     return f"{', '.join(read_only)} does not accept writes" if read_only else ""
 
 
 def _settings(topology: Topology, credentials: Credentials, mode: Mode) -> str:
     for member in topology.members:
-        if member.state == "ONLINE" and member.address:
+        if member.is_online and member.address:
             try:
                 with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
                     single = bool(query(connection, SINGLE_SQL)[0][0])

@@ -9,6 +9,7 @@ from steps.clients.mysql.gtid import GtidSet, describe_gtids
 from steps.cluster.operations.repair import fence
 from steps.cluster.operations.repair.errant import find_errant, uuids_of, with_uuids
 from steps.cluster.operations.repair.state import FORCING, Survey
+from steps.cluster.state.topology import OFFLINE, ONLINE
 from steps.core.text import join_names
 
 OPERATOR_SECONDS = 120
@@ -197,7 +198,7 @@ def _complete_group(survey: Survey, request: Request, group: list[str]) -> Plan:
             delay=REGISTER_PRIMARY_SECONDS if pod == primary else REGISTER_SECONDS,
         )
         for pod in sorted(group, key=lambda pod: pod != primary)
-        if survey.servers[pod].state == "ONLINE" and survey.servers[pod].uuid not in status.registered
+        if survey.servers[pod].state == ONLINE and survey.servers[pod].uuid not in status.registered
     ]
     outside = [pod for pod in survey.pods if pod not in survey.servers or survey.servers[pod].uuid not in members]
     rejoins, outsiders = _rejoins(survey, primary, outside, status.single_primary)
@@ -303,7 +304,7 @@ def _restart_refusals(survey: Survey, request: Request, source: str, possible_lo
 def _partition_to_force(survey: Survey, request: Request, source: str) -> list[str]:
     """Return the source and the members in contact with it, or an empty list if the group must be bootstrapped."""
     status = survey.servers[source]
-    if not request.may_force or status.state != "ONLINE":
+    if not request.may_force or status.state != ONLINE:
         return []
     return [pod for pod, each in survey.servers.items() if each.uuid in status.peers and each.peers]
 
@@ -319,7 +320,7 @@ def _operator_waits(survey: Survey, partition: list[str]) -> list[Action]:
 
 def _stops_outside(survey: Survey, partition: list[str]) -> list[Action]:
     # Members outside the partition could still form a majority of the old view, so they are stopped first.
-    return [_stop(pod) for pod, each in survey.servers.items() if pod not in partition and each.state != "OFFLINE"]
+    return [_stop(pod) for pod, each in survey.servers.items() if pod not in partition and each.state != OFFLINE]
 
 
 def _group_start(survey: Survey, source: str, partition: list[str], single_primary: bool) -> list[Action]:

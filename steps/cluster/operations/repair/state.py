@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.state.cluster_set import ClusterSet
-from steps.cluster.state.topology import View
+from steps.cluster.state.topology import OFFLINE, UNREACHABLE, View
 
 FORCING = "a forced quorum"
 """The value of `Status.busy` while `group_replication_force_members` is being set."""
@@ -89,7 +89,7 @@ class Status:
     @property
     def state(self) -> str:
         """The server's own member state, such as ONLINE or OFFLINE."""
-        return next((member.state for member in self.view.members if member.id == self.uuid), "OFFLINE")
+        return next((member.state for member in self.view.members if member.id == self.uuid), OFFLINE)
 
     @property
     def is_primary(self) -> bool:
@@ -98,7 +98,7 @@ class Status:
     @property
     def peers(self) -> frozenset[str]:
         """UUIDs of the members that the server can reach, including itself. Empty if it is not in a group."""
-        return frozenset(member.id for member in self.view.group if member.state != "UNREACHABLE")
+        return frozenset(member.id for member in self.view.group if member.state != UNREACHABLE)
 
 
 @dataclass(frozen=True, kw_only=True)

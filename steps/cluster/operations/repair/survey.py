@@ -30,7 +30,7 @@ from steps.cluster.state.divergence import compare_members
 from steps.cluster.state.facts.outage import REJECTING_SQL, STUCK_SECONDS
 from steps.cluster.state.login import router_login
 from steps.cluster.state.move_channel import CHANNEL as MOVE_CHANNEL
-from steps.cluster.state.topology import Member, Topology, query_view
+from steps.cluster.state.topology import ONLINE, Member, Topology, query_view
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.threads import map_in_threads
 
@@ -126,7 +126,7 @@ class Surveyor:
     def differs(self, survey: Survey, first: str, second: str) -> bool:
         """Return whether two servers have different recent transactions under the same GTIDs."""
         members = tuple(
-            Member(survey.servers[pod].uuid, pod, SERVER_PORT, "ONLINE", "", "", pod, survey.pods[pod].address)
+            Member(survey.servers[pod].uuid, pod, SERVER_PORT, ONLINE, "", "", pod, survey.pods[pod].address)
             for pod in (first, second)
         )
         return bool(compare_members(Topology(self.cluster, 2, members), self.credentials).differences)
@@ -232,7 +232,7 @@ def read_status(connection: Connection, pods: Collection[str], write: Callable[[
     is_standalone = status.cluster_set.clusters <= 1
     if is_standalone and status.single_primary and query(connection, ACTION_DISABLED_SQL):
         status = replace(status, keeps_read_only=True)
-    if status.state != "ONLINE" or not view.has_quorum:
+    if status.state != ONLINE or not view.has_quorum:
         later = read_lockouts(connection, variables, 0, writes=False) if is_standalone else ()
         return replace(status, later_lockouts=tuple(later))
     writes = status.is_primary and is_standalone and not status.backlog

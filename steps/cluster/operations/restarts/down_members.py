@@ -17,6 +17,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.cluster.operations.repair.pods import FINALIZERS
 from steps.cluster.operations.restarts.restart_plan import server_instance
+from steps.cluster.state.topology import RECOVERING
 from steps.cluster.state.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import StepError, TimedOut
 from steps.core.log import log
@@ -47,7 +48,7 @@ def wait_for_members(
         nonlocal down, progressed
         topology = snapshot.topology
         ready = {name_of(pod) for pod in snapshot.servers if is_ready(pod)}
-        up = {member.pod for member in topology.members if member.state == "ONLINE"} & ready & set(topology.views)
+        up = topology.online_pods & ready & set(topology.views)
         down = [pod for ordinal in range(topology.expected) if (pod := pod_name(cluster, ordinal)) not in up]
         if not topology.quorum:
             release_stopped(kube, snapshot.servers)
@@ -73,7 +74,7 @@ def delete_broken(kube: Kube, snapshot: ClusterSnapshot, changed: Iterable[Objec
     A pod whose member is still ONLINE is deleted only if no other member is down or stopping.
     """
     topology = snapshot.topology
-    online = {member.pod for member in topology.members if member.state == "ONLINE"}
+    online = topology.online_pods
     is_complete = len(online) == topology.expected and not any(map(is_terminating, snapshot.servers))
     # A group of two needs both votes. A single server cannot be replaced in any other way.
     can_lose_member = is_complete and topology.expected != 2
@@ -110,7 +111,7 @@ def release_stopped(kube: Kube, pods: Iterable[Object]) -> None:
 def _is_progressing(snapshot: ClusterSnapshot) -> bool:
     """Return whether a member is catching up, or a pod is shutting down within its grace period."""
     deadlines = filter(None, (pod["metadata"].get("deletionTimestamp") for pod in snapshot.servers))
-    return any(member.state == "RECOVERING" for member in snapshot.topology.members) or any(
+    return any(member.state == RECOVERING for member in snapshot.topology.members) or any(
         datetime.fromisoformat(deadline) > datetime.now(UTC) for deadline in deadlines
     )
 

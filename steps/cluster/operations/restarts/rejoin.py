@@ -6,7 +6,7 @@ from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.operations.restarts.restart_plan import Method, ServerInstance, server_instance
-from steps.cluster.state.topology import Topology, executed_gtids
+from steps.cluster.state.topology import ONLINE, Topology, executed_gtids
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.errors import Temporary
 
@@ -37,7 +37,7 @@ def why_not_rejoined(
         return f"{original.pod} is starting"
     # The other members may still report the stopped server as ONLINE, so also ask the server itself for its state.
     own_state = next((peer.state for peer in view.members if peer.id == view.own_id), "")
-    if member is None or member.state != "ONLINE" or own_state != "ONLINE":
+    if member is None or not member.is_online or own_state != ONLINE:
         return f"{original.pod} is joining the group ({own_state or 'OFFLINE'})"
     if why_not_ready(pod):
         return f"{original.pod} is ONLINE, but its pod is not ready yet"

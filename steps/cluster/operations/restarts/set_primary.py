@@ -53,7 +53,7 @@ def move_primary(
     topology = snapshot.topology
     old_primary = topology.primary
     requested = topology.member_in_pod(pod)
-    if old_primary is None or requested is None or requested.state != "ONLINE":
+    if old_primary is None or requested is None or not requested.is_online:
         raise Temporary(f"Cannot make {pod} the primary of {cluster} now: {topology.summary()}")
     if old_primary.id == requested.id:
         return requested

@@ -33,7 +33,7 @@ def unsound_members(topology: Topology, credentials: Credentials) -> dict[str, s
     A member is compared with the primary, whose data the clients see. In multi-primary mode, it is unsound if it
     differs from most of the other members. Members are compared in pairs, so that a lagging one hides no difference.
     """
-    online = [member for member in topology.members if member.state == "ONLINE" and member.address]
+    online = topology.online_with_address
     references = [topology.primary] if topology.primary else online
 
     def why_unsound(member: Member) -> str:

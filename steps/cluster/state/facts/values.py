@@ -102,7 +102,7 @@ class Facts:
 
 def several_primaries(topology: Topology) -> tuple[Member, ...]:
     """Return the ONLINE members if there are at least two and all are primaries, otherwise an empty tuple."""
-    online = tuple(member for member in topology.members if member.state == "ONLINE")
+    online = tuple(topology.online_members)
     return online if len(online) > 1 and all(member.role == "PRIMARY" for member in online) else ()
 
 

@@ -72,7 +72,7 @@ def read_pending_work(
     primary = topology.primary
     if primary is None:
         return PendingWork()
-    online = [member for member in topology.members if member.state == "ONLINE"]
+    online = topology.online_members
     being_created = {
         name_of(pod) for pod in servers if CREATION_ANNOTATION in (pod["metadata"].get("annotations") or {})
     }
