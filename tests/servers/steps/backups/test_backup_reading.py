@@ -481,7 +481,7 @@ def test_concurrent_backups_with_the_same_name_never_share_a_folder(
 ) -> None:
     both = threading.Barrier(2)
     started = datetime.now(UTC)
-    monkeypatch.setattr("steps.runbooks.backup.step.datetime", SimpleNamespace(now=lambda zone: started))
+    monkeypatch.setattr("steps.runbooks.backup.job.datetime", SimpleNamespace(now=lambda zone: started))
     results: dict[str, Any] = {}
 
     def back_up_in(namespace: str) -> None:

@@ -23,7 +23,7 @@ from steps.cluster.model.spec.innodbcluster import new_password
 from steps.cluster.state.facts.read_servers import read_long_prepared, read_server
 from steps.cluster.state.operator.accounts import create_admin_statements
 from steps.core.errors import Refused, StepError, Temporary
-from steps.runbooks.backup import step
+from steps.runbooks.backup import job
 from steps.runbooks.restore import step as restore_step
 from tests.help.backups.binlogs import Archived, sql
 from tests.help.backups.recovery import borrowed, reset
@@ -86,7 +86,7 @@ def assert_same(one, other, *statements):
 @pytest.mark.parametrize("recorded", [True, False])
 def test_settings_changed_after_the_backup_do_not_stop_the_replay(bank, source, copy, monkeypatch, recorded):
     if not recorded:
-        for module in (dump, step):
+        for module in (dump, job):
             monkeypatch.setattr(module, "read_settings", lambda *_: SourceSettings())
     assert bool(read_plan(backup(bank)).settings.variables) == recorded
     bank.commit("SET GLOBAL log_bin_trust_function_creators = ON, GLOBAL partial_revokes = ON")
@@ -218,7 +218,7 @@ def test_plugins_and_components_that_statements_need_are_installed(bank, source,
 @pytest.mark.variation
 def test_different_lower_case_table_names_is_refused_before_any_change(bank, copy, monkeypatch):
     folding = SourceSettings({"lower_case_table_names": "1", "div_precision_increment": "9"})
-    for module in (dump, step):
+    for module in (dump, job):
         monkeypatch.setattr(module, "read_settings", lambda *_: folding)
     files = backup(bank)
     for attempt in (lambda: restore(files, copy), lambda: recover(bank, copy)):
