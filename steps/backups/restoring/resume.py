@@ -11,7 +11,7 @@ from steps.cluster.state.restores.state import DAMAGED, DISCARDING, ENDED_PHASES
 from steps.core.errors import Refused
 
 
-def find_resumable(  # noqa: C901
+def find_resumable(
     found: list[Restore],
     there: ExistingObjects,
     plan: RestorePlan,
@@ -35,50 +35,23 @@ def find_resumable(  # noqa: C901
     Raises:
         Refused: Existing or partially restored schemas or tables conflict with the plan.
     """
-    scope = plan.scope
-    conflicts = scope.conflicts(there)
-    matching = [r for r in found if r.fingerprint == plan.fingerprint and r.scope == scope]
+    matching = [each for each in found if each.fingerprint == plan.fingerprint and each.scope == plan.scope]
+    is_own = bool(matching and workflow) and matching[0].workflow == workflow
     # Workflow names can be reused, so a finished restore counts as this run's only if the restored objects still exist.
-    expected_tables = [table.meta for table in plan.tables if table.name not in missing_tables]
-    present = all((table.schema, table.table) in there.tables for table in expected_tables)
-    present = present and scope.schemas <= there.schemas
-    if matching and workflow and matching[0].workflow == workflow and matching[0].phase == "done" and present:
+    if is_own and matching[0].phase == "done" and _is_present(plan, there, missing_tables):
         return matching[0]
-    for other in found:
-        if other.phase in ENDED_PHASES or not other.scope.overlaps(scope):
-            continue
-        if other.phase in REPLACE_PHASES:
-            swapped = is_swapped(other, there)
-            same = other in matching and other.invisible_key == invisible_key
-            if same and (swapped or (replace and other.phase != DISCARDING)):
-                return other
-            if swapped:
-                raise Refused(
-                    f"A restore of {other.backup} has replaced {other.scope} but is not finished. Nothing was changed. "
-                    "Run that restore again first, with the same parameters."
-                )
-            continue  # This unfinished restore has not replaced any live tables, so a new restore can discard it.
-        leftovers = other.scope.conflicts(there)
+    unfinished = [each for each in found if each.phase not in ENDED_PHASES and each.scope.overlaps(plan.scope)]
+    for other in unfinished:
         if other.phase == ROLLING_BACK and other in matching:
+            return other  # A rollback creates no tables, so `invisible_key` does not matter.
+        is_same = other in matching and other.invisible_key == invisible_key
+        if other.phase in REPLACE_PHASES:
+            resumes = _resumes_staged(other, there, is_same=is_same, may_replace=replace)
+        else:
+            resumes = _resumes_direct(other, there, is_same=is_same)
+        if resumes:
             return other
-        # Ignore an unfinished restore if the objects that it created have since been dropped.
-        # Never ignore a restore that was interrupted while moving existing objects aside or moving them back.
-        if not leftovers and other.phase not in ("aside", ROLLING_BACK):
-            continue
-        remedy = f"drop {', '.join(leftovers)} and run the restore again" if leftovers else "run it again"
-        remedy += (
-            ". Dropping loses any data that clients wrote there, so rename the tables to keep it" if leftovers else ""
-        )
-        if other.phase == DAMAGED:
-            raise Refused(
-                f"An earlier restore of {other.backup} loaded damaged rows into this cluster. To recover, {remedy}."
-            )
-        if other not in matching or other.invisible_key != invisible_key:
-            raise Refused(
-                f"An earlier restore of {other.backup} ({other.scope}) with different parameters is not finished "
-                f"(phase {other.phase}). Run that restore to completion, or {remedy}."
-            )
-        return other
+    conflicts = plan.scope.conflicts(there)
     if conflicts and not replace:
         raise Refused(
             f"The cluster already has {', '.join(conflicts[:20])}. Nothing was changed. Restore into an empty "
@@ -86,3 +59,44 @@ def find_resumable(  # noqa: C901
             "old tables in another schema."
         )
     return None
+
+
+def _is_present(plan: RestorePlan, there: ExistingObjects, missing_tables: Collection[str]) -> bool:
+    tables = [(table.meta.schema, table.meta.table) for table in plan.tables if table.name not in missing_tables]
+    return plan.scope.schemas <= there.schemas and all(table in there.tables for table in tables)
+
+
+def _resumes_staged(other: Restore, there: ExistingObjects, *, is_same: bool, may_replace: bool) -> bool:
+    """Decide about an unfinished restore that loads into staging schemas."""
+    if not is_swapped(other, there):
+        # It has not changed any live table, so a new restore can discard it.
+        return is_same and may_replace and other.phase != DISCARDING
+    if not is_same:
+        raise Refused(
+            f"A restore of {other.backup} has replaced {other.scope} but is not finished. Nothing was changed. "
+            "Run that restore again first, with the same parameters."
+        )
+    return True
+
+
+def _resumes_direct(other: Restore, there: ExistingObjects, *, is_same: bool) -> bool:
+    """Decide about an unfinished restore that loads into the live schemas."""
+    if leftovers := other.scope.conflicts(there):
+        remedy = (
+            f"drop {', '.join(leftovers)} and run the restore again. Dropping loses any data that clients wrote "
+            "there, so rename the tables to keep it"
+        )
+    elif other.phase in ("aside", ROLLING_BACK):
+        remedy = "run it again"  # The old objects are in other schemas, which only that restore has recorded.
+    else:
+        return False  # Everything that it created has been dropped.
+    if other.phase == DAMAGED:
+        raise Refused(
+            f"An earlier restore of {other.backup} loaded damaged rows into this cluster. To recover, {remedy}."
+        )
+    if not is_same:
+        raise Refused(
+            f"An earlier restore of {other.backup} ({other.scope}) with different parameters is not finished "
+            f"(phase {other.phase}). Run that restore to completion, or {remedy}."
+        )
+    return True

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing
+from dataclasses import dataclass
 from datetime import datetime
 from itertools import pairwise
 from typing import NamedTuple, NoReturn
@@ -71,6 +72,23 @@ class Batch(NamedTuple):
     run: Name
     rows: int
     undoes: GtidSet
+
+
+@dataclass(kw_only=True)
+class _Reading:
+    """The state of the transaction that is being read.
+
+    Attributes:
+        checksum: Size of the checksum of each event.
+        is_merged: Whether its changes count towards the net change: it is wanted, or is a relevant batch of an undo.
+    """
+
+    gtid: Gtid
+    checksum: int
+    is_wanted: bool
+    is_merged: bool
+    batch: Batch | None = None
+    has_selected_rows: bool = False
 
 
 def cannot_undo(problem: str) -> NoReturn:
@@ -175,56 +193,78 @@ class Scan:
                     self.problems.append(error)
                     self._only_batches = True
 
-    def _read_transaction(self, transaction: Transaction, checksum: int) -> None:  # noqa: C901
-        gtid, batch = transaction.gtid, None
-        wanted = merged = gtid in self._wanted
-        selected = False
+    def _read_transaction(self, transaction: Transaction, checksum: int) -> None:
+        is_wanted = transaction.gtid in self._wanted
+        reading = _Reading(gtid=transaction.gtid, checksum=checksum, is_wanted=is_wanted, is_merged=is_wanted)
         maps: dict[bytes, tuple[Event, TableMap]] = {}
         for event in plain_events(transaction.events, checksum):
             kind = event.type
             if kind == TABLE_MAP:
                 maps[event.data[TABLE_ID]] = event, read_table_map(event, checksum)
             elif kind in ROW_EVENTS:
-                map_event, layout = maps[event.data[TABLE_ID]]
-                name = Name(layout.schema, layout.table)
-                if batch is None and name.schema == SCHEMA and (batch := read_batch(gtid, event, layout, checksum)):
-                    merged = wanted or self._add_batch(batch)
-                elif merged and not self._selection.selects(name):
-                    if batch is None and may_cascade_unlogged(event):
-                        self._cascades_unknown = True
-                        self._selection.refuse_cascades(name)
-                elif self._only_batches:
+                if not self._read_row_event(reading, event, *maps[event.data[TABLE_ID]]):
                     return
-                elif merged:
-                    selected = True
-                    table = self._table(gtid, map_event, layout, checksum)
-                    event = whole_event(event)
-                    if batch is None:
-                        table.interleaved |= table.written_by_others
-                        self._find_cascades(gtid, table, event, layout, checksum)
-                    if not (self._derived and name in self._derived.tables.get(gtid, ())):
-                        self._merge(gtid, table, event, layout, checksum)
-                elif known := self._tables.get(name):
-                    self._note_other(gtid, known, whole_event(event), layout, checksum, batch)
             elif kind == QUERY and not is_begin(event, checksum):
-                query = read_query(event, checksum, whole=False)
-                statement = parse(query.readable, query.schema, query.sql_mode, bool(self._server.folds_case))
-                # Record added columns even after a problem, because not knowing them may have caused the problem.
-                if alteration := read_alteration(statement):
-                    self._added.record(statement.table or statement.names[0], alteration)
-                if not self._only_batches:
-                    self._read_statement(gtid, statement, wanted, alteration)
-            elif self._only_batches:
-                continue
-            elif kind == _XA_PREPARE and event.data[HEADER.size]:
-                # The one-phase flag is set (XA COMMIT ... ONE PHASE), so the transaction does not stay prepared.
-                self._prepared = {xid: other for xid, other in self._prepared.items() if other != gtid}
-            elif kind == _INCIDENT:
-                cannot_undo(f"the binary log reports lost events at {gtid}")
-        if wanted and not self._only_batches:
-            self._merge_derived(gtid)
-        if batch and not selected and batch.run != self._server.progress and batch in self.batches:
+                self._read_query_event(reading, event)
+            elif not self._only_batches:
+                self._read_other_event(reading.gtid, event)
+        if is_wanted and not self._only_batches:
+            self._merge_derived(reading.gtid)
+        batch = reading.batch
+        if batch and not reading.has_selected_rows and batch.run != self._server.progress and batch in self.batches:
             self.batches.remove(batch)  # Another run undid the same transactions, but in other tables.
+
+    def _read_row_event(self, reading: _Reading, event: Event, map_event: Event, layout: TableMap) -> bool:
+        """Return False if the rest of the transaction is not needed."""
+        name = Name(layout.schema, layout.table)
+        if reading.batch is None and name.schema == SCHEMA:
+            reading.batch = read_batch(reading.gtid, event, layout, reading.checksum)
+            if reading.batch:
+                reading.is_merged = reading.is_wanted or self._add_batch(reading.batch)
+                return True
+        if reading.is_merged and not self._selection.selects(name):
+            if reading.batch is None and may_cascade_unlogged(event):
+                self._cascades_unknown = True
+                self._selection.refuse_cascades(name)
+        elif self._only_batches:
+            return False
+        elif reading.is_merged:
+            self._read_selected_rows(reading, event, map_event, layout)
+        elif known := self._tables.get(name):
+            self._note_other(reading.gtid, known, whole_event(event), layout, reading.checksum, reading.batch)
+        return True
+
+    def _read_selected_rows(self, reading: _Reading, event: Event, map_event: Event, layout: TableMap) -> None:
+        reading.has_selected_rows = True
+        table = self._table(reading.gtid, map_event, layout, reading.checksum)
+        event = whole_event(event)
+        if reading.batch is None:
+            table.interleaved |= table.written_by_others
+            self._find_cascades(reading.gtid, table, event, layout, reading.checksum)
+        # Derived changes include the logged ones, which must not be merged twice.
+        derived_tables = self._derived.tables.get(reading.gtid, ()) if self._derived else ()
+        if Name(layout.schema, layout.table) not in derived_tables:
+            self._merge(reading.gtid, table, event, layout, reading.checksum)
+
+    def _read_query_event(self, reading: _Reading, event: Event) -> None:
+        query = read_query(event, reading.checksum, whole=False)
+        statement = parse(query.readable, query.schema, query.sql_mode, bool(self._server.folds_case))
+        # Record added columns even after a problem, because not knowing them may have caused the problem.
+        if alteration := read_alteration(statement):
+            self._added.record(statement.table or statement.names[0], alteration)
+        if self._only_batches:
+            return
+        if statement.verb == "XA":
+            self._read_xa(reading.gtid, statement, reading.is_wanted)
+        else:
+            self._read_statement(reading.gtid, statement, reading.is_wanted, alteration)
+
+    def _read_other_event(self, gtid: Gtid, event: Event) -> None:
+        if event.type == _XA_PREPARE and event.data[HEADER.size]:
+            # The one-phase flag is set (XA COMMIT ... ONE PHASE), so the transaction does not stay prepared.
+            self._prepared = {xid: other for xid, other in self._prepared.items() if other != gtid}
+        elif event.type == _INCIDENT:
+            cannot_undo(f"the binary log reports lost events at {gtid}")
 
     def _add_batch(self, batch: Batch) -> bool:
         """Record a committed batch of an earlier undo if it is relevant, and return whether it was recorded.
@@ -241,17 +281,17 @@ class Scan:
             self.batches.append(batch)
         return True
 
-    def _read_statement(self, gtid: Gtid, statement: Statement, wanted: bool, alteration: Alteration | None) -> None:  # noqa: C901
-        if statement.verb == "XA":
-            _, action, xid = statement.sql.split(" ", 2)
-            if action == "START" and wanted:
-                self._prepared[xid] = gtid
-            elif action == "ROLLBACK" and xid in self._prepared:
-                raise Refused.because([f"the XA transaction {self._prepared.pop(xid)} was rolled back. Omit it"])
-            elif action == "COMMIT" and not self._prepared.pop(xid, None) and wanted:
-                problem = f"{gtid} only commits an XA transaction. Add the GTID of its XA PREPARE, which has the rows"
-                raise Refused.because([problem])
-            return
+    def _read_xa(self, gtid: Gtid, statement: Statement, wanted: bool) -> None:
+        _, action, xid = statement.sql.split(" ", 2)
+        if action == "START" and wanted:
+            self._prepared[xid] = gtid
+        elif action == "ROLLBACK" and xid in self._prepared:
+            raise Refused.because([f"the XA transaction {self._prepared.pop(xid)} was rolled back. Omit it"])
+        elif action == "COMMIT" and not self._prepared.pop(xid, None) and wanted:
+            problem = f"{gtid} only commits an XA transaction. Add the GTID of its XA PREPARE, which has the rows"
+            raise Refused.because([problem])
+
+    def _read_statement(self, gtid: Gtid, statement: Statement, wanted: bool, alteration: Alteration | None) -> None:
         names = [name for name in (*statement.names, statement.table) if name]
         if statement.verb in _NO_CHANGE or (names and all(name.schema == SCHEMA for name in names)):
             return
@@ -260,10 +300,13 @@ class Scan:
             cannot_undo(f"{gtid} is a statement ({subject}), and only row changes can be undone")
         if statement.kind == "TRIGGER" and statement.table and statement.table in self._tables:
             self._new_triggers.setdefault(statement.table, set()).add(names[0].table.lower())
-        if alteration:
-            if table := self._tables.get(names[-1]):
-                _note_alteration(gtid, table, alteration)
-            return
+        if not alteration:
+            self._check_later_ddl(gtid, statement, names, subject)
+        elif table := self._tables.get(names[-1]):
+            _note_alteration(gtid, table, alteration)
+
+    def _check_later_ddl(self, gtid: Gtid, statement: Statement, names: list[Name], subject: str) -> None:
+        """Refuse if a statement has changed a tracked table in a way that its row events do not show."""
         tracked = self._tables.keys() | self.cascades.children
         if statement.kind == "SCHEMA" and statement.verb == "DROP":
             names = [name for name in tracked if name.schema == names[0].schema]

@@ -125,6 +125,36 @@ def refusal(
     )
 
 
+@dataclass(frozen=True, kw_only=True)
+class _Survey:
+    """The state of pod 0, of the group's members and of the other servers with old volumes, by pod.
+
+    Attributes:
+        logins: Whether the operator can log in, for the old servers that are not members of the new group.
+        group: The servers that run Group Replication.
+    """
+
+    servers: Mapping[str, OldServer]
+    logins: Mapping[str, bool | None]
+    gtids: Mapping[str, str]
+    group: Sequence[str]
+
+    @classmethod
+    def read(cls, servers: Mapping[str, OldServer], logins: Mapping[str, bool | None]) -> _Survey:
+        states = {pod: server.state() for pod, server in servers.items()}
+        gtids = {pod: executed for pod, (executed, _) in states.items()}
+        group = [pod for pod, (_, in_group) in states.items() if in_group]
+        return cls(servers=servers, logins=logins, gtids=gtids, group=group)
+
+    @property
+    def has_earlier_group(self) -> bool:
+        return bool(self.group) and all(self.logins.get(pod) is False for pod in self.group)
+
+    @property
+    def unprepared(self) -> list[str]:
+        return [pod for pod, accepted in self.logins.items() if not accepted and pod not in self.group]
+
+
 @dataclass
 class OldVolumes:
     """The servers whose volumes are older than their InnoDBCluster.
@@ -150,7 +180,7 @@ class OldVolumes:
         pods = [pod_name(cluster, ordinal) for ordinal in range(servers)]
         return cls(kube, cluster, root, [pod for pod in pods if claim_of(pod) in old_claims])
 
-    def adopt(self, snapshot: ClusterSnapshot) -> str:  # noqa: C901
+    def adopt(self, snapshot: ClusterSnapshot) -> str:
         """Prepare servers with old volumes to join the new group. Return what is still pending, or an empty string.
 
         The call is safe to interrupt and repeat. The operator cannot log in to a server until that server is fully
@@ -177,32 +207,37 @@ class OldVolumes:
             return f"waiting for a response from {', '.join(unanswered)} (data of an earlier cluster)"
         if all(logins.values()):
             return ""
-        states = {pod: server.state() for pod, server in servers.items()}
-        group = [pod for pod, (_, in_group) in states.items() if in_group]
-        is_earlier_group = bool(group) and all(logins.get(pod) is False for pod in group)
-        if is_earlier_group and not snapshot.cluster.is_initialized:
-            return _stop_group([servers[pod] for pod in group], snapshot)
-        refusing = [pod for pod, accepted in logins.items() if not accepted and pod not in group]
-        if empty := [pod for pod in refusing if not states[pod][0]]:
+        survey = _Survey.read(servers, logins)
+        if survey.has_earlier_group and not snapshot.cluster.is_initialized:
+            return _stop_group([servers[pod] for pod in survey.group], snapshot)
+        if pending := self._preserve_transactions(survey, first):
+            return pending
+        self._admit_operator(survey, first, operator)
+        return "waiting for the operator's next attempt, due within 30 s"
+
+    def _preserve_transactions(self, survey: _Survey, first: str) -> str:
+        """Return an empty string once the operator can overwrite the other servers without losing a transaction."""
+        if empty := [pod for pod in survey.unprepared if not survey.gtids[pod]]:
             # A server without any transactions had an empty volume, and is still being initialized.
             return f"waiting for the initial configuration of {', '.join(empty)}"
-        missing = compare(servers[first], {pod: gtids for pod, (gtids, _) in states.items()})
-        if group or first not in refusing:
-            # The group is already running, or is about to be bootstrapped on a new volume.
-            # Refuse the deployment if an old volume has transactions that the group lacks.
-            sources = group or [first]
-            if ahead := [pod for pod in refusing if all(missing[source, pod] for source in sources)]:
-                raise refusal(missing, sources[0], ahead, self.kube.namespace)
-        elif progress := self._copy_missing(servers, missing, [first, *(pod for pod in logins if pod != first)]):
-            return progress
-        for pod in sorted(refusing, key=lambda pod: pod == first):
-            # If the server rejects the administrator's password, set it to the one in the new cluster's Secret.
-            if servers[pod].accepts_login(self.root) is False:
-                servers[pod].set_password(self.root)
-            servers[pod].let_operator_in(operator, starts_group=pod == first and not group)
+        missing = compare(survey.servers[first], survey.gtids)
+        if first in survey.unprepared and not survey.group:
+            others = [pod for pod in survey.logins if pod != first]
+            return self._copy_missing(survey.servers, missing, [first, *others])
+        # The group is running, or the operator can start it at any time, so it is too late to copy transactions.
+        sources = survey.group or [first]
+        if ahead := [pod for pod in survey.unprepared if all(missing[source, pod] for source in sources)]:
+            raise refusal(missing, sources[0], ahead, self.kube.namespace)
+        return ""
+
+    def _admit_operator(self, survey: _Survey, first: str, operator: Credentials) -> None:
+        for pod in sorted(survey.unprepared, key=lambda pod: pod == first):
+            server = survey.servers[pod]
+            if server.accepts_login(self.root) is False:  # The new cluster's Secret has another password.
+                server.set_password(self.root)
+            server.let_operator_in(operator, starts_group=pod == first and not survey.group)
             self.adopted.append(pod)
             log("volume-adopted", pod=pod, what="data of an earlier cluster")
-        return "waiting for the operator's next attempt, due within 30 s"
 
     def _copy_missing(self, servers: Mapping[str, OldServer], missing: MissingTransactions, pods: Sequence[str]) -> str:
         """Copy missing transactions from the most up-to-date server to the other servers, and describe the progress.

@@ -195,10 +195,7 @@ def read_status(connection: Connection, pods: Collection[str], write: Callable[[
     view = query_view(connection)
     variables = dict(query(connection, _VARIABLES))
     channels = dict(query(connection, _CHANNELS))
-    registered = {}
-    for uuid, *names in query_metadata(connection, INSTANCES_SQL):
-        hosts = [re.split("[.:]", name)[0] for name in names]
-        registered[str(uuid)] = next((host for host in hosts if host in pods), "")
+    registered = _read_registered(connection, pods)
     is_alone = len(view.group) == 1
     has_move_channel = channels.pop(MOVE_CHANNEL, None) is not None
     own_channels = tuple(sorted(name for name in channels if not name.startswith("group_replication_")))
@@ -228,16 +225,33 @@ def read_status(connection: Connection, pods: Collection[str], write: Callable[[
         is_cloning=bool(query_metadata(connection, _CLONING)),
         channel_errors={name: number for name, number in errors if name in own_channels},
     )
+    return _with_lockouts(status, connection, variables, write)
+
+
+def _read_registered(connection: Connection, pods: Collection[str]) -> dict[str, str]:
+    registered = {}
+    for uuid, *names in query_metadata(connection, INSTANCES_SQL):
+        hosts = [re.split("[.:]", name)[0] for name in names]
+        registered[str(uuid)] = next((host for host in hosts if host in pods), "")
+    return registered
+
+
+def _with_lockouts(
+    status: Status, connection: Connection, variables: dict[str, str], write: Callable[[], int]
+) -> Status:
+    """Add the settings and the sessions that keep applications from using the server."""
     # MySQL Shell fences the clusters of a ClusterSet with the same variables.
     is_standalone = status.cluster_set.clusters <= 1
     if is_standalone and status.single_primary and query(connection, ACTION_DISABLED_SQL):
         status = replace(status, keeps_read_only=True)
-    if status.state != ONLINE or not view.has_quorum:
+    if status.state != ONLINE or not status.view.has_quorum:
         later = read_lockouts(connection, variables, 0, writes=False) if is_standalone else ()
         return replace(status, later_lockouts=tuple(later))
     writes = status.is_primary and is_standalone and not status.backlog
+    # A failing init_connect rejects the login itself, so it is also tested on a server that takes no writes.
     error = write() if writes or variables["init_connect"] else 0
-    holders = query(connection, _LOCK_HOLDERS) if status.backlog or (writes and error == LOCK_TIMEOUT) else []
+    may_be_locked = status.backlog or (writes and error == LOCK_TIMEOUT)
+    holders = query(connection, _LOCK_HOLDERS) if may_be_locked else []
     lockouts = read_lockouts(connection, variables, error, writes=writes) if is_standalone else []
     if writes and status.keeps_read_only:
         lockouts.append(FENCE)  # It is last, because MySQL enables the action only on a writable server.
