@@ -28,11 +28,12 @@ def forward_proxy(authorization=None):
                 if self.command == "CONNECT":
                     self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n")
                 else:
-                    lines = [f"{self.command} {target.path} HTTP/1.1", *map(": ".join, self.headers.items()), "", ""]
+                    path = target._replace(scheme="", netloc="").geturl()
+                    lines = [f"{self.command} {path} HTTP/1.1", *map(": ".join, self.headers.items()), "", ""]
                     upstream.sendall("\r\n".join(lines).encode("latin-1"))
                 _relay(self.connection, upstream)
 
-        do_CONNECT = do_GET = do_POST = forward
+        do_CONNECT = do_GET = do_HEAD = do_POST = do_PUT = do_DELETE = forward
 
     with serving(Handler) as port:
         yield port, seen

@@ -3,7 +3,7 @@
 import os
 import random
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from datetime import timedelta
 
 import pytest
@@ -22,20 +22,33 @@ from steps.clients.s3.inventory import (
 from steps.clients.s3.settings import Settings
 from steps.clients.s3.upload import SMALL_BYTES
 from steps.core.errors import StepError
+from tests.help.forward_proxy import forward_proxy
 from tests.help.s3.dialects import WORKING
 from tests.help.s3.faults import bucket_of
-from tests.help.s3.servers import OWN, SERVERS, s3_service
+from tests.help.s3.servers import OWN, SERVERS, Service, s3_service
 from tiphys.doctor.check_bucket import exercise
 
+PROXIED = "http-proxy"
 QUICK = ("versitygw", "moto")
-OTHERS = [name for name in (*SERVERS, *OWN, *WORKING, "seed-3", "seed-4") if name not in QUICK]
+OTHERS = [name for name in (*SERVERS, *OWN, *WORKING, "seed-3", "seed-4", PROXIED) if name not in QUICK]
 KEYS = sorted(f"a/{folder}/{name}" for folder in "bcd" for name in ("1", "10", "@x.y", "é +%41", "Z", "z"))
 
 
 @pytest.fixture(scope="module", params=[*QUICK, *(pytest.param(name, marks=pytest.mark.variation) for name in OTHERS)])
 def service(request, tmp_path_factory):
-    with s3_service(request.param, tmp_path_factory.mktemp("s3")) as running:
+    folder = tmp_path_factory.mktemp("s3")
+    with proxied_service(folder) if request.param == PROXIED else s3_service(request.param, folder) as running:
         yield running
+
+
+@contextmanager
+def proxied_service(folder):
+    """Only the proxy can resolve the endpoint's name."""
+    with s3_service("versitygw", folder) as server, forward_proxy() as (port, _), pytest.MonkeyPatch.context() as patch:
+        for name in ("HTTP_PROXY", "http_proxy"):
+            patch.setenv(name, f"http://127.0.0.1:{port}")
+        endpoint = server.environment["S3_ENDPOINT"].replace("127.0.0.1", "s3.invalid")
+        yield Service(server.name, server.environment | {"S3_ENDPOINT": endpoint})
 
 
 @pytest.fixture
