@@ -59,7 +59,7 @@ class Measurements:
         """Return the ratio of two medians, with a mark if the times of the two sides overlap."""
         do_overlap = max(ours["fastest"], theirs["fastest"]) <= min(ours["slowest"], theirs["slowest"])
         ratio = self.ratio(label, ours["seconds"], theirs["seconds"])
-        return f"{ratio} (a tie)" if do_overlap else ratio
+        return f"{ratio} (within the noise)" if do_overlap else ratio
 
     def ratio(self, label: str, ours: float, theirs: float) -> str:
         self.ratios[label] = ours / theirs
