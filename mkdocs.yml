@@ -133,7 +133,7 @@ nav:
   - Reference:
       - runbooks.md
       - commands.md
-      - cli.md
+      - Command reference: cli.md
       - settings.md
       - metrics.md
       - log-events.md

@@ -89,7 +89,7 @@ class BinlogCopy:
         except Temporary:
             raise
         except (StepError, TypeError):
-            return False  # The full pass tells damage from pruning, and reports it.
+            return False  # The full pass distinguishes damage from pruning, and reports it.
         return True
 
     def _copy_of(self, name: str) -> HistoryCopy:
