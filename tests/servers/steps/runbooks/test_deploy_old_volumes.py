@@ -17,6 +17,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.old_server import OldServer
 from steps.cluster.operations.creation.old_volumes import OldVolumes, newest, refusal
+from steps.cluster.state.topology import Topology
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.errors import Refused, Temporary
 from steps.runbooks.scale_cluster import step as scale
@@ -220,7 +221,7 @@ def test_scale_cluster_adopts_a_server_added_on_an_old_volume(monkeypatch: pytes
     found = {"metadata": {"name": "demo", "creationTimestamp": "2026-02-01T00:00:00Z"}, "spec": {"instances": 1}}
     kube = SimpleNamespace(namespace="x", patch_cluster=lambda *_: None, all=lambda _: claims, cluster=lambda _: found)
     kube.annotate = kube.patch_cluster
-    group = SimpleNamespace(primary=None, members=[], member_in_pod=lambda _: None, summary=lambda: "1/1 ONLINE")
+    group = Topology("demo", expected=1)
     alone = SimpleNamespace(topology=group, servers=[], cluster=Cluster({"spec": {"instances": 2}}))
     waited = []
     monkeypatch.setattr(scale, "wait_until", lambda *given, **_: waited.append(given[3](alone)) or alone)
