@@ -27,7 +27,8 @@ class BinlogCopy:
         rejected: Why a history is not being copied, by its ID.
     """
 
-    def __init__(self, sides: Sides) -> None:
+    def __init__(self, sides: Sides, before_advance: Callable[[], None] = lambda: None) -> None:
+        self._before_advance = before_advance
         self.rejected: dict[str, str] = {}
         self._sides = sides
         self._folder = f"{FOLDER}/{sides.namespace}/{sides.cluster}/"
@@ -69,7 +70,7 @@ class BinlogCopy:
             self._followed = self._copies.get(unfinished.pop())
             self._listed_at = now()
 
-    def follow_status(self, backups: Sequence[Backup], before_copy: Callable[[], None]) -> bool:
+    def follow_status(self, backups: Sequence[Backup]) -> bool:
         """Copy what the archiver has reported since the last call. Return False if `run_pass` is needed instead.
 
         A silent archiver may have stored a piece without a status, or have moved on to a new history.
@@ -84,7 +85,6 @@ class BinlogCopy:
             if status == copy.original.status:
                 return now() - self._heard_at < status.max_lag_seconds
             self._heard_at = now()
-            before_copy()
             copy.advance(status, backups)
         except Temporary:
             raise
@@ -93,7 +93,7 @@ class BinlogCopy:
         return True
 
     def _copy_of(self, name: str) -> HistoryCopy:
-        return self._copies.setdefault(name, HistoryCopy(self._sides.source, self._sides.mirror))
+        return self._copies.setdefault(name, HistoryCopy(self._sides.source, self._sides.mirror, self._before_advance))
 
     def _update(self, name: str, backups: Sequence[Backup], older: Sequence[str]) -> None:
         folder = f"{self._folder}{name}/"

@@ -8,7 +8,7 @@ ID ``ID.FIRST``. Each part then lists only the times that it can reach. The file
 their keys are part of the encrypted manifests.
 """
 
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -37,9 +37,14 @@ def original_id(history: History) -> str:
 
 
 class HistoryCopy:
-    """`parts` is what has arrived of one history: its first part, and any continuations."""
+    """`parts` is what has arrived of one history: its first part, and any continuations.
 
-    def __init__(self, source: Bucket, mirror: Bucket) -> None:
+    Args:
+        before_advance: Called after a new state of the source has been read, and before the copy reaches it.
+    """
+
+    def __init__(self, source: Bucket, mirror: Bucket, before_advance: Callable[[], None] = lambda: None) -> None:
+        self._before_advance = before_advance
         self.parts: list[Extent] = []
         self.copied = 0
         self._mirror = mirror
@@ -53,8 +58,12 @@ class HistoryCopy:
         """Copy the new pieces. `backups` are those of the mirror."""
         while True:
             extent = source.extent()
+            known = self.original
+            if known is None or (known.last, known.status) != (extent.last, extent.status):
+                self._before_advance()
             try:
                 self._copy_extent(extent, backups)
+                self.original = extent
                 return
             except (DamagedArchive, ObjectNotFound):
                 was_pruned_meanwhile = source.start().piece > extent.first.number
@@ -64,11 +73,14 @@ class HistoryCopy:
     def advance(self, status: Status, backups: Sequence[Backup]) -> None:
         """Copy up to the piece that a new status of the archiver names. This needs no listing of the source."""
         assert self.original is not None
+        self._before_advance()
         extent = replace(self.original, status=status)
         if status.piece > extent.last.number:
-            self._copy_extent(replace(extent, last=extent.archive.piece(status.piece)), backups)
+            extent = replace(extent, last=extent.archive.piece(status.piece))
+            self._copy_extent(extent, backups)
         else:
             self._update_status(extent)
+        self.original = extent
 
     def _copy_extent(self, extent: Extent, backups: Sequence[Backup]) -> None:
         # The archiver excludes a backup in history.json before it writes the pieces that contradict that backup.
@@ -165,7 +177,6 @@ class HistoryCopy:
         part, now = self.parts[-1], datetime.now(UTC)
         if source.last != part.last:
             raise DamagedSource(f"{source.archive.history.name} no longer ends with the last piece that was copied")
-        self.original = source
         fork = part.archive.history.ended_by
         until = fork.after if fork else max(part.complete_until, min(source.complete_until, now))
         if part.status and (part.status.piece, part.status.complete_until) == (part.last.number, until):

@@ -87,7 +87,8 @@ class Mirror:
         self._audit.started = last.audit_started
         self._audit.verified = last.verified
         self.survey = self._read_survey()
-        self.binlogs = BinlogCopy(sides)
+        # A standby takes a current archive as proof that it has seen any revocation.
+        self.binlogs = BinlogCopy(sides, before_advance=self._copy_switch_records)
         self.presence = Presence(sides, last, self.binlogs.extents)
 
     def _read_backups(self) -> None:
@@ -212,12 +213,12 @@ class Mirror:
         return listings
 
     def copy_binlogs(self) -> None:
-        self._copy_switch_records()  # A standby takes a current archive as proof that it has seen any revocation.
+        self._copy_switch_records()  # A record must also arrive if the archiver has stopped.
         self.binlogs.run_pass(self.backups, self.survey.left_out)
 
     def follow_binlogs(self) -> None:
         """Like `copy_binlogs`, but with a single request if the archiver has nothing new."""
-        if not self.binlogs.follow_status(self.backups, self._copy_switch_records):
+        if not self.binlogs.follow_status(self.backups):
             self.copy_binlogs()
 
     def _copy_switch_records(self) -> None:

@@ -89,6 +89,20 @@ def test_switch_record_arrives_with_the_next_status(site):
     assert site.copy.keys(SWITCH_RECORD)
 
 
+def test_status_does_not_overtake_a_switch_record_that_is_written_during_a_full_pass(site, monkeypatch):
+    run_pass = site.mirror.binlogs.run_pass
+
+    def revoke_and_run(*arguments):
+        site.source.put(SWITCH_RECORD, b"{}")
+        site.made.add()
+        run_pass(*arguments)
+
+    monkeypatch.setattr(site.mirror.binlogs, "run_pass", revoke_and_run)
+    site.mirror.copy_binlogs()
+    assert copied(site).last == site.made.last
+    assert site.copy.keys(SWITCH_RECORD)
+
+
 @pytest.mark.parametrize("file", ["rows.zst", "tiphys.json"])
 def test_lost_copy_is_replaced_in_time(site, file):
     key = f"backups/{site.names[0]}/{file}"
