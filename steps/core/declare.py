@@ -180,6 +180,7 @@ class _FrameOptions:
     measure: bool = False
     app_url: str | None = None
     app_verify_tls: bool | None = None
+    accept: str | None = None
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)

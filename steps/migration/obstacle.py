@@ -6,7 +6,8 @@ from collections.abc import Collection, Iterable, Sequence
 
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import Advice
-from steps.migration.blocker import ON_SOURCE, Blocker, split_blockers
+from steps.core.blocker import split_blockers
+from steps.migration.blocker import ON_SOURCE, Blocker
 
 FUNCTIONS = "functions"
 LOGINS = "logins"

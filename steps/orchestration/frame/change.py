@@ -47,6 +47,7 @@ from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.lost_quorum import make_way_for_repair
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.advice import Advice, offer_only
+from steps.core.blocker import Blocker, split_blockers
 from steps.core.declare import TargetOptions
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
@@ -92,6 +93,7 @@ class Plan(Generic[Found]):
         measures: False if the change cannot affect the test clients of a `MeasuredChange`.
         waits_for_move: False if the change cannot disturb a move from another server, although its runbook could.
         switches: Whether the change switches the primary, so that the plan must name the sessions in its way.
+        blockers: Reasons to refuse that have their own advice. Those that `accept` names become warnings.
     """
 
     actions: Sequence[str] = ()
@@ -109,6 +111,7 @@ class Plan(Generic[Found]):
     measures: bool = True
     waits_for_move: bool = True
     switches: bool = False
+    blockers: Sequence[Blocker] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -371,7 +374,7 @@ class Change(ABC, Generic[Options, Outputs, Found]):
     def _checked_plan(self) -> Plan[Found]:
         """Return the runbook's plan, with the refusals that apply to every change."""
         self.switch_rules()  # An invalid parameter must also fail a run that needs no switch.
-        plan = self._own_plan()
+        plan = self._with_blockers(self._own_plan())
         plan = replace(plan, refusals=[*plan.refusals, *self.automatic_refusals()])
         if self.interrupted:
             log("run-resumed", cluster=self.cluster, since=self.interrupted.since)
@@ -383,6 +386,24 @@ class Change(ABC, Generic[Options, Outputs, Found]):
 
     def _own_plan(self) -> Plan[Found]:
         return self.plan()
+
+    def _split_blockers(self, blockers: Sequence[Blocker]) -> tuple[list[Blocker], list[str]]:
+        accept = self.options.accept
+        return split_blockers(blockers, accept.split(",") if accept else ())
+
+    def _is_blocked(self, blockers: Sequence[Blocker]) -> bool:
+        """Return whether these blockers will refuse the run, so that its plan can omit slow checks."""
+        unaccepted, _ = self._split_blockers(blockers)
+        return bool(unaccepted)
+
+    def _with_blockers(self, plan: Plan[Found]) -> Plan[Found]:
+        if not plan.blockers:
+            return plan
+        unaccepted, warnings = self._split_blockers(plan.blockers)
+        reasons = [each.text for each in unaccepted]
+        cures = [advice for each in unaccepted for advice in each.advice]
+        plan = replace(plan, refusals=[*plan.refusals, *reasons], advice=[*plan.advice, *cures])
+        return _with_warnings(plan, warnings)
 
     def _checked_for_start(self, plan: Plan[Found]) -> Plan[Found]:
         plan = replace(plan, refusals=[*plan.refusals, *self._shared_refusals(plan.found)])

@@ -25,6 +25,7 @@ from steps.cluster.state.move_channel import read_status
 from steps.cluster.state.replication_wait import wait_until_applied
 from steps.cluster.state.topology import read_topology
 from steps.core.advice import Risk, check_cluster, offer
+from steps.core.blocker import Blocker
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -35,12 +36,11 @@ from steps.core.text import wrapped
 from steps.core.threads import map_in_threads
 from steps.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
 from steps.migration.behavior import Behavior
-from steps.migration.blocker import Blocker, split_blockers
 from steps.migration.channel import Channel, open_channel
 from steps.migration.definitions import differences_of
 from steps.migration.ending import freeze, open_cluster, settle
 from steps.migration.logins import login_blockers
-from steps.migration.obstacle import FUNCTIONS, LOGINS, SERVER_VARIABLES, TIME_ZONE, Obstacle, cures
+from steps.migration.obstacle import FUNCTIONS, LOGINS, SERVER_VARIABLES, TIME_ZONE, cures
 from steps.migration.other_writers import can_freeze, exempt_obstacles, find_other_writers
 from steps.migration.source import COUNTER, Schemas, SourceServer, read_position
 from steps.migration.table_cures import unfit_table
@@ -161,11 +161,8 @@ class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
             server.end_dead_sessions(self.kube)
         return server
 
-    def _accepted(self) -> list[str]:
-        return shared.accepted_findings(self.options.accept, _ACCEPTABLE)
-
     def plan(self) -> Plan[_Found]:
-        accepted = self._accepted()
+        shared.accepted_findings(self.options.accept, _ACCEPTABLE)
         move = last_move(self.resource)
         if not move or (move.phase == Phase.DONE and not move.has_cut_over):
             return Plan(refusals=[f"{self.cluster} does not follow a server: start a move with migrate-in"])
@@ -178,17 +175,18 @@ class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         topology = self.snapshot.topology
         if topology.primary is None or not self.snapshot.ready_routers:
             return Plan(refusals=[f"the cluster needs a primary and a Router ({topology.summary()})"])
-        if not topology.is_whole and MISSING_MEMBERS not in accepted:
-            reason = f"not all members are ONLINE ({topology.summary()})"
-            cure = f"repair the cluster, or set accept={MISSING_MEMBERS}"
-            return Plan(
-                refusals=[f"{reason}: {cure}"], advice=[check_cluster(self.cluster, "Not all members are ONLINE.")]
-            )
+        blockers = []
+        if not topology.is_whole:
+            seen = f"not all members are ONLINE ({topology.summary()})"
+            advice = check_cluster(self.cluster, "Not all members are ONLINE.")
+            blockers.append(Blocker.of(seen, "repair the cluster", advice, name=MISSING_MEMBERS))
+        if self._is_blocked(blockers):
+            return Plan(blockers=blockers)
         target = Target(topology.primary.address, self.credentials)
         with open_channel(target, move) as channel:
-            return self._plan_switch(found, target, channel)
+            return self._plan_switch(found, target, channel, blockers)
 
-    def _plan_switch(self, found: _Found, target: Target, channel: Channel) -> Plan[_Found]:
+    def _plan_switch(self, found: _Found, target: Target, channel: Channel, blockers: list[Blocker]) -> Plan[_Found]:
         status = channel.status()
         if not status.is_applying or status.receiver == "No":
             error = channel.failure(status)
@@ -196,16 +194,16 @@ class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         with self.source.session() as source:
             accounts = choose_accounts(source, channel.connection, found.move)
             others = find_other_writers(source, self.options.accepted_users)
-            blockers = [*login_blockers(source, accounts, found.move, self.snapshot)]
+            blockers = [*blockers, *login_blockers(source, accounts, found.move, self.snapshot)]
             blockers += self._behavior_blockers(source, found.move)
-            unaccepted, accepted = split_blockers(blockers, self._accepted())
             exempt = exempt_obstacles(source, accounts, self.options.accepted_users)
-            refusals = [*accounts.obstacles, *others.obstacles, *exempt, *map(Obstacle._from_blocker, unaccepted)]
+            refusals = [*accounts.obstacles, *others.obstacles, *exempt]
             instruction = self._instruction(source)
+        unaccepted, accepted = self._split_blockers(blockers)
         found = replace(found, accounts=accounts, instruction=instruction, accepted=[*accepted, *others.unchecked])
-        warnings = list(filter(None, [instruction, *found.accepted, *accounts.describe()]))
-        if refusals:
-            return Plan(refusals=refusals, warnings=warnings, advice=cures(refusals))
+        warnings = list(filter(None, [instruction, *others.unchecked, *accounts.describe()]))
+        if refusals or unaccepted:
+            return Plan(refusals=refusals, blockers=blockers, warnings=warnings, advice=cures(refusals))
         channel.catch_up(self.source, self.options.max_lag_seconds)
         is_compared = bool(found.since) and is_untouched(channel, target, found.since)
         if not is_compared:
@@ -220,6 +218,7 @@ class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         return Plan(
             found=found,
             actions=self._actions(found),
+            blockers=blockers,
             warnings=warnings,
             details=wrapped(found.comparison),
             seconds=self.options.wait_seconds + 3600,

@@ -21,6 +21,7 @@ from steps.cluster.state.activity.read import activity_session
 from steps.cluster.state.events import read_group_events, recorded_events
 from steps.cluster.state.join_guard import EVENT
 from steps.core.advice import Risk, manual, offer
+from steps.core.blocker import Blocker
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
 from steps.core.polling import poll
@@ -80,19 +81,18 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
         if archive is None:
             return Plan(refusals=[*refusals, f"{self.cluster} has no running binlog archive: run check-cluster"])
         history = archive.archive.history.name
-        refusals += self._successor_refusals(successor, history) or self._skip_refusals(successor)
-        if self.dry_run and not refusals:
+        refusals += self._successor_refusals(successor, history)
+        blockers = self._skip_blockers(successor)
+        if self.dry_run and not refusals and not self._is_blocked(blockers):
             reason = "Start promote-standby at the other site first, and wait until it waits for the record."
             offer(resubmit(RUNBOOK.name, self.options, reason, Risk.DOWNTIME))
-        unknown = list(
-            map(
-                str, read_group_events(self.snapshot.topology, self.credentials, recorded_events(self.resource)).unknown
-            )
-        )
+        events = read_group_events(self.snapshot.topology, self.credentials, recorded_events(self.resource))
+        unknown = [str(each) for each in events.unknown]
         return Plan(
             found=Role(uid=role.uid, phase=Phase.DEMOTING, standby_id=successor, history=history),
             actions=actions,
             refusals=refusals,
+            blockers=blockers,
             warnings=[f"These events do not run now, and will stay off: {join_names(unknown)}."] if unknown else [],
             switches=True,
         )
@@ -115,15 +115,13 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
             return [f"the ID {successor} was used in an earlier switch: {where}"]
         return []
 
-    def _skip_refusals(self, successor: str) -> list[str]:
+    def _skip_blockers(self, successor: str) -> list[Blocker]:
         """A standby in this namespace is read directly, because `to` may be from before the skip."""
-        if SKIPPED in self.switch_rules().accepted:
-            return []
         standbys = [role for role in map(role_of, self.kube.clusters()) if role.phase == Phase.STANDBY]
         losses = [role.describe_skipped() for role in standbys if role.standby_id == successor and role.skipped]
         if not losses and self.options.to == successor + SKIPPED_SUFFIX:
             losses = ["skipped transactions, which check-cluster names at its site"]
-        return [f"the standby lacks {each}: replace the standby, or add {SKIPPED} to accept" for each in losses]
+        return [Blocker(f"the standby lacks {each}: replace the standby", name=SKIPPED) for each in losses]
 
     def observe(self) -> AbstractContextManager[object]:
         return fail_on_sigterm()

@@ -11,11 +11,11 @@ from steps.cluster.model.move_record import Move
 from steps.cluster.operations.restarts.restart_plan import too_few_servers
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import Advice, Risk
+from steps.core.blocker import split_blockers
 from steps.core.submission import submit
 from steps.core.text import join_names
 from steps.migration.accounts import Accounts
 from steps.migration.behavior import Behavior
-from steps.migration.blocker import split_blockers
 from steps.migration.logins import login_blockers
 from steps.migration.obstacle import Obstacle
 from steps.migration.other_writers import exempt_obstacles, find_other_writers

@@ -15,6 +15,7 @@ from steps.cluster.model.standby_role import SKIPPED, Role
 from steps.cluster.operations.standby_fence import Primary
 from steps.cluster.state.follower import status_of
 from steps.core.advice import Advice, Risk, offer
+from steps.core.blocker import Blocker
 from steps.core.errors import StepError, Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import now, poll_until
@@ -60,9 +61,8 @@ class PlannedPromotion(Promotion):
         if reason := goal.obstacle or status_of(self.resource).failure:
             advice = [*replacement_advice(self.resource), self._forcing()]
             return Plan(refusals=[f"the standby cannot reach its source's last transaction: {reason}"], advice=advice)
-        if role.skipped and SKIPPED not in self.options.accepted:
-            return self._refuse_skipped(role)
-        if self.dry_run and not self.lock_refusals():
+        blockers = [self._skip_blocker(role)] if role.skipped else []
+        if self.dry_run and not self.lock_refusals() and not self._is_blocked(blockers):
             offer(resubmit(RUNBOOK.name, self.options, "The run waits for the demotion, so start it first."))
         delayed = (
             "The delayed transactions are applied while no site takes writes. Run create-standby with delay=0 first."
@@ -71,17 +71,15 @@ class PlannedPromotion(Promotion):
             f"wait for the record of demote-cluster on {role.source}, with to={role.shown_id}",
             "apply its remaining transactions, and take over its enabled events",
         ]
-        return Plan(found=Found(role), actions=actions, warnings=[delayed] if role.delay_seconds else [])
+        warnings = [delayed] if role.delay_seconds else []
+        return Plan(found=Found(role), actions=actions, blockers=blockers, warnings=warnings)
 
-    def _refuse_skipped(self, role: Role) -> Plan[Found]:
+    def _skip_blocker(self, role: Role) -> Blocker:
         loss = f"the standby lacks {role.describe_skipped()}"
         reason = f"{sentence(loss)} A switch loses these changes, and the old primary then needs a new copy."
         accept = self.options.also_accepting(SKIPPED)
         switch = resubmit(RUNBOOK.name, self.options, reason, Risk.DATA_LOSS, accept=accept)
-        return Plan(
-            refusals=[f"{loss}: replace the standby, or add {SKIPPED} to accept"],
-            advice=[*replacement_advice(self.resource), switch],
-        )
+        return Blocker.of(loss, "replace the standby", *replacement_advice(self.resource), switch, name=SKIPPED)
 
     def _forcing(self) -> Advice:
         reason = "If the source is lost, this dry run shows what a forced promotion would cost."

@@ -23,6 +23,7 @@ from steps.cluster.operations.standby_fence import Primary, admitting_operator, 
 from steps.cluster.state.activity.backup_lock import backup_lock_holders
 from steps.cluster.state.follower import Successor, status_of
 from steps.core.advice import manual, offer
+from steps.core.blocker import Blocker
 from steps.core.errors import StepError, Temporary, TimedOut
 from steps.core.log import log, progress
 from steps.core.polling import now, poll
@@ -97,18 +98,21 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
 
     def _plan_standby(self, role: Role) -> Plan[Found]:
         with open_primary(self.kube, self.cluster) as primary, closing(self._local_writes(primary, role)) as local:
-            if reason := self._divergence_refusal(local.describe()):
-                return Plan(refusals=[reason], advice=[new_standby_advice(self.resource)])
+            blockers = self._divergence_blockers(local.describe())
+            if self._is_blocked(blockers):
+                return Plan(blockers=blockers)
             plan = self.plan_replay(primary, role)
-            return replace(plan, warnings=[*plan.warnings, *_backup_lock_warnings(primary)])
+            warnings = [*plan.warnings, *_backup_lock_warnings(primary)]
+            return replace(plan, blockers=[*blockers, *plan.blockers], warnings=warnings)
 
     def _local_writes(self, primary: Primary, role: Role) -> LocalWrites:
         return LocalWrites(primary, GtidSet.parse(role.base) | GtidSet.parse(status_of(self.resource).checked))
 
-    def _divergence_refusal(self, writes: str) -> str:
-        if not writes or DIVERGENCE in self.options.accepted:
-            return ""
-        return f"the standby has diverged from its source ({writes}): to keep these changes, add {DIVERGENCE} to accept"
+    def _divergence_blockers(self, writes: str) -> list[Blocker]:
+        if not writes:
+            return []
+        seen = f"the standby has diverged from its source ({writes}), and a promotion keeps these changes"
+        return [Blocker.of(seen, "replace the standby", new_standby_advice(self.resource), name=DIVERGENCE)]
 
     @contextmanager
     def observe(self) -> Iterator[None]:
@@ -149,8 +153,9 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
     def _record_use(self, primary: Primary, role: Role, local: LocalWrites) -> None:
         gtids = (GtidSet.parse(role.base) - GtidSet.parse(role.skipped)) | primary.confirmed_gtids()
         writes = local.describe()
-        if reason := self._divergence_refusal(writes):
-            raise StepError(sentence(reason))
+        unaccepted, _ = self._split_blockers(self._divergence_blockers(writes))
+        if unaccepted:
+            raise StepError(sentence(unaccepted[0].text))
         if NO_ARCHIVE in self.options.accepted:
             return
         if (extent := running_archive(self._own, self.resource, primary.group)) is None:

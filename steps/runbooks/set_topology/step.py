@@ -23,7 +23,6 @@ from steps.cluster.operations.group_mode.plan import (
     Mode,
     findings,
     numbering,
-    unaccepted,
 )
 from steps.cluster.operations.group_mode.survey import inspect_group
 from steps.cluster.operations.group_mode.switch import divergence_refusals, roles, to_multi, to_single
@@ -164,17 +163,18 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
             text = f"{self.cluster} is already in {target.value} mode: {roles(topology)}"
             return Plan(found=found, refusals=refusals, text=text)
 
-        refusals += [str(finding) for finding in unaccepted(obstacles, accepted)]
+        blockers = [finding.blocker for finding in obstacles]
         needed = [finding.name for finding in obstacles if finding.acceptable]
         if not (primary and DIVERGENCE in accepted):
             refusals += divergence_refusals(
                 options.namespace, topology, self.credentials, target, primary or "", needed
             )
-        if topology.primary and not refusals:
+        if topology.primary and not refusals and not self._is_blocked(blockers):
             refusals += unready_refusals(unready_members(topology.secondaries, topology.primary, self.credentials))
         losses = [f"accept {name}" for name in needed if name not in TRANSIENT_FINDINGS]
         scope = [f"switch to {target.value} mode", *losses]
-        return Plan(found=found, refusals=refusals, scope=scope, text=self._describe_switch(found), switches=True)
+        text = self._describe_switch(found)
+        return Plan(found=found, refusals=refusals, blockers=blockers, scope=scope, text=text, switches=True)
 
     def apply(self, found: _Found) -> None:
         options, seconds = self.options, self.options.timeout_seconds
@@ -213,7 +213,7 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
             ending = f"automatically at {expires}" if expires else "only with mode=single-primary"
             for note in [f"the cluster switches back {ending}", *_warnings(self.options.lifetime)]:
                 lines += wrapped(note)
-        lines += [f"accepted: {finding}" for finding in found.obstacles]
+        lines += [f"accepted: {finding.blocker.text}" for finding in found.obstacles]
         before = found.group.mode.value if found.group.mode else "mixed"
         change = "unchanged" if found.group.mode is found.target else f"was {before}"
         heading = f"{self.cluster}: {found.target.value} ({change})"
@@ -243,7 +243,6 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
             items += [f"{pod}: auto_increment_increment={n}, offset={k}" for pod, (n, k) in numbers.items()]
             items.append(f"it would switch back after {lifetime}" if lifetime else "it would stay in this mode")
             items += _warnings(lifetime)
-        items += [f"accepted: {finding}" for finding in found.obstacles]
         return "\n".join([f"This would switch {self.cluster} to {found.target.value} mode:", *numbered(items)])
 
     def _load_earlier_attempts(self) -> None:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from steps.cluster.state.topology import Topology
+from steps.core.blocker import Blocker
 from steps.core.text import join_names
 
 OPEN_SECONDS = 10
@@ -40,9 +41,14 @@ class Finding:
     run: str
     acceptable: bool = False
 
+    @property
+    def blocker(self) -> Blocker:
+        text = f"{self.name}: {self.seen}. {self.means}. To fix: {self.run}"
+        return Blocker(text, name=self.name if self.acceptable else "")
+
     def __str__(self) -> str:
         accepted = f", or set accept={self.name}" if self.acceptable else ""
-        return f"{self.name}: {self.seen}. {self.means}. To fix: {self.run}{accepted}"
+        return self.blocker.text + accepted
 
 
 ACCEPTABLE = ("tables-without-key", "cascading-foreign-keys", "serializable-sessions", "open-transactions")
