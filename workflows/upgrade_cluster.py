@@ -41,6 +41,9 @@ def build() -> WorkflowTemplate:
     ) as template:
         check_container = container(check_upgrade, s3=True, s3_needed=False, size=MEASURING)
         backup_container = container(backup, s3=True, s3_needed=False, backup_key=True, size=MOVING)
+        assert isinstance(backup_container.outputs, list)
+        # The backup must not overwrite the summary of the upgrade.
+        backup_container.outputs = [each for each in backup_container.outputs if each.name != "summary"]
         upgrade_container = container(upgrade_cluster, s3=True, s3_needed=False, size=MEASURING)
         with Steps(name="upgrade"):
             call(check_upgrade, check_container)

@@ -81,6 +81,8 @@ def result(workflow: Object) -> list[Text]:
     sentence = result_sentence(workflow)
     is_carried_out = bool(summary) and phase_of(workflow) == "Succeeded" and not is_dry_run(workflow)
     has_bad_verdict = verdict in ("FAIL", "INVALID", "ABORTED")
+    if "differences" in outputs:
+        summary = ""  # The error of compare-members has the same text.
     texts = [sentence] if sentence else [summary, "" if is_carried_out or has_bad_verdict else plan]
     words += [Text(line) for text in dict.fromkeys(texts) for line in fitted(text, indent=2 if "\n" in text else 0)]
     figures = sorted(_with_unit(name, value) for name, value in outputs.items() if _is_news(name, value, sentence))

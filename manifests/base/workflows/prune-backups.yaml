@@ -338,6 +338,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: summary
+            description: The same as plan.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -570,6 +576,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/removed
+          - name: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
       retryStrategy:
         backoff:

@@ -1663,6 +1663,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/comparison-detail
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -1913,6 +1919,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/comparison-detail
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -2331,6 +2343,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/rto-seconds
+          - name: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: verdict
             valueFrom:
               default: ''

@@ -49,6 +49,7 @@ class DrillReportOutputs:
     warning: str = parameter("Set if the application was still unavailable at the end.", is_global=True, default="")
     write_outages: int = parameter("Number of times that writes stopped for 0.5 s or more.", is_global=True, default=0)
     ended_sessions: str = parameter("The sessions that a switchover has ended.", is_global=True, default="")
+    summary: str = parameter("The result in words.", is_global=True, default="")
 
 
 @step("drill-report")
@@ -103,6 +104,7 @@ def write(result: Result, folder: Path) -> DrillReportOutputs:
         warning=result.verdict.warning,
         write_outages=len(result.writes.outages),
         ended_sessions="\n".join(result.measurement.ended_sessions),
+        summary=result.verdict.sentence,
     )
 
 

@@ -38,7 +38,7 @@ from steps.core.log import log
 from steps.core.polling import poll
 from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
-from steps.core.text import join_names
+from steps.core.text import format_bytes, join_names
 from steps.runbooks.backup.base_choice import describe_choice
 from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.backup.operator import backup as operator_backup
@@ -69,6 +69,7 @@ class BackupOutputs:
         default="",
     )
     data_age_seconds: int = parameter("Age of the backup's data at the end of the backup.", is_global=True, default=0)
+    summary: str = parameter("The result in words.", is_global=True, default="")
 
 
 @step("backup")
@@ -190,6 +191,7 @@ def _readable_members(
 def _outputs(manifest: Manifest, seconds: float) -> BackupOutputs:
     if manifest.behind:
         offer(check_cluster(manifest.cluster, "The backup has old data, because its source was behind the primary."))
+    summary = f"Backed up {manifest.cluster} as {manifest.name}: {format_bytes(manifest.size)}. {manifest.behind}"
     return BackupOutputs(
         backup=manifest.name,
         rows=manifest.rows,
@@ -201,4 +203,5 @@ def _outputs(manifest: Manifest, seconds: float) -> BackupOutputs:
         base_choice=describe_choice(manifest),
         behind=manifest.behind,
         data_age_seconds=int((datetime.now(UTC) - manifest.data_time).total_seconds()),
+        summary=summary.strip(),
     )

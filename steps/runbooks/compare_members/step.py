@@ -42,6 +42,7 @@ class CompareMembersOutputs:
     minority: str = parameter("Pods that differ from the majority, separated by commas.", is_global=True)
     differences: str = parameter("The tables and keys that differ, one difference in each line.", is_global=True)
     plan: str = parameter("The members and tables to read.", is_global=True)
+    summary: str = parameter("The plan or the result.", is_global=True, default="")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -86,7 +87,7 @@ def compare_members(options: CompareMembersOptions) -> CompareMembersOutputs:
     plan = f"{DRY_RUN} {plan}" if options.dry_run else plan
     log("plan-made", plan=plan, dry_run=options.dry_run)
     if options.dry_run:
-        return CompareMembersOutputs("", "", "", plan)
+        return CompareMembersOutputs("", "", "", plan, summary=plan)
 
     def store(annotations: dict[str, str | None]) -> None:
         kube.patch_cluster(cluster, {"metadata": {"annotations": annotations}})
@@ -111,7 +112,7 @@ def compare_members(options: CompareMembersOptions) -> CompareMembersOutputs:
         store({PROGRESS: None, DIFFERENT_ROWS: record})
     summary = state.summary(cluster, sorted(member.pod for member in members), members[0].pod, namespace)
     log("comparison-finished", verdict=state.verdict, tables=state.tables, rows=state.rows, summary=summary)
-    outputs = CompareMembersOutputs(state.verdict, ",".join(state.minority), "\n".join(state.lines), plan)
+    outputs = CompareMembersOutputs(state.verdict, ",".join(state.minority), "\n".join(state.lines), plan, summary)
     if state.verdict != EQUAL:
         findings = diverged_findings(
             kube, read_cluster(kube, cluster, credentials), credentials, {}, MemberComparison()

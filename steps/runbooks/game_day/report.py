@@ -36,6 +36,7 @@ class GameDayReportOutputs:
     json: Path | None = artifact("JSON report.", "report.json")
     xml: Path | None = artifact("JUnit XML report.", "report.xml")
     warning: str = parameter("Set if a drill left the application unavailable.", is_global=True, default="")
+    summary: str = parameter("The result in words.", is_global=True, default="")
 
 
 @dataclass(frozen=True)
@@ -129,5 +130,6 @@ def make(
         json=json_path,
         xml=xml,
         warning=result.warning,
+        summary=result.sentence,
     )
     return outputs, result

@@ -96,6 +96,7 @@ class MirrorOutputs:
     removed: int = parameter("Number of backups that were pruned, or would be in a dry run.", is_global=True)
     gaps: str = parameter("Periods that the mirror cannot recover.", is_global=True)
     plan: str = parameter("One-line summary of the result.", is_global=True)
+    summary: str = parameter("The same as plan.", is_global=True, default="")
 
 
 @step(MIRROR)
@@ -172,7 +173,8 @@ class _Run:
         if not options.dry_run:
             self._own.delete(status_key(options.namespace, options.cluster, status.name))
         verb = "would remove" if options.dry_run else "removed"
-        return MirrorOutputs("", 0, 0, "", f"{verb} the status of {status.title}; its copies stay")
+        summary = f"{verb} the status of {status.title}; its copies stay"
+        return MirrorOutputs("", 0, 0, "", plan=summary, summary=summary)
 
     def copy(self, mirror: Mirror, keys: KeyWatch | None) -> None:
         try:
@@ -226,4 +228,5 @@ def _conclude(mirror: Mirror, status: MirrorStatus) -> MirrorOutputs:
 
 
 def _outputs(status: MirrorStatus, copied: int, removed: int, plan: str) -> MirrorOutputs:
-    return MirrorOutputs(iso(status.until) if status.until else "", copied, removed, "; ".join(status.gaps), plan)
+    until = iso(status.until) if status.until else ""
+    return MirrorOutputs(until, copied, removed, "; ".join(status.gaps), plan, summary=plan)

@@ -70,6 +70,7 @@ class PruneBackupsOutputs:
     bytes: int = parameter("Bytes that were freed, or would be in a dry run, including binlogs.", is_global=True)
     plan: str = parameter("One-line summary of the result.", is_global=True)
     report: Path | None = artifact("Every decision with its reason, as JSON.", REPORT)
+    summary: str = parameter("The same as plan.", is_global=True, default="")
 
 
 def _rule(meaning: str, value: int) -> Any:
@@ -340,4 +341,4 @@ def _outputs(
         "binlogs": [asdict(history) for history in binlogs],
     }
     report.write_text(json.dumps(document, indent=2) + "\n")
-    return PruneBackupsOutputs(len(removed), kept, leftovers, size, line, report)
+    return PruneBackupsOutputs(len(removed), kept, leftovers, size, plan=line, report=report, summary=line)

@@ -63,6 +63,7 @@ class VerifyReportOutputs:
     comparison_detail: str = parameter(
         "The findings of compare=source, or the reason why it did not run.", is_global=True, default=""
     )
+    summary: str = parameter("The result in words.", is_global=True, default="")
 
 
 @step("verify-report")
@@ -106,7 +107,12 @@ def late_report(bucket: Bucket, place: str, folder: Path, *, stopped: bool) -> V
             str(stored["verdict"]), stored["rto_seconds"], stored["rpo_seconds"], f"{place}/{HTML}", None, None, None
         )
         compared = stored.get("comparison", {})
-        return replace(outputs, comparison=compared.get("status", ""), comparison_detail=compared.get("detail", ""))
+        return replace(
+            outputs,
+            comparison=compared.get("status", ""),
+            comparison_detail=compared.get("detail", ""),
+            summary=stored.get("sentence", ""),
+        )
     result = read_result(bucket, place, stopped=stopped)
     if result is None:
         log("report-skipped", why="the verification never started")
@@ -170,6 +176,7 @@ def publish(bucket: Bucket, place: str, result: Result, folder: Path) -> VerifyR
         xml,
         comparison=result.comparison.status,
         comparison_detail=result.comparison.detail,
+        summary=result.sentence,
     )
 
 

@@ -90,6 +90,10 @@ def test_every_template_has_a_declaration() -> None:
     assert set(MANIFESTS) == set(RULES)
 
 
+def test_every_public_runbook_has_a_summary():
+    assert [name for name in LISTED if '"globalName": "summary"' not in json.dumps(MANIFESTS[name])] == []
+
+
 @pytest.mark.parametrize("name", MANIFESTS)
 def test_declaration_matches_its_template(name: str) -> None:
     rules, spec = RULES[name], MANIFESTS[name]["spec"]

@@ -188,6 +188,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: summary
+            description: The plan or the result.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -398,6 +404,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: verdict
             valueFrom:
               default: ''

@@ -755,6 +755,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/warning
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -1581,6 +1587,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/score
+          - name: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: verdict
             valueFrom:
               default: ''

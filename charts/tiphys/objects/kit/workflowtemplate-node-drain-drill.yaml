@@ -974,6 +974,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/ended-sessions
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -2049,6 +2055,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: verdict
             valueFrom:
               default: ''

@@ -1664,6 +1664,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/comparison-detail
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -1914,6 +1920,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/comparison-detail
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -2332,6 +2344,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/rto-seconds
+          - name: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: verdict
             valueFrom:
               default: ''
