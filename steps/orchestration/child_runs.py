@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, Unreachable
 from steps.clients.kube.failures import failures_of
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import (
     FAILED,
@@ -62,7 +63,7 @@ def follow(kube: Kube, run: str, interval: float) -> Iterator[tuple[float, Objec
 
 def is_abandoned(parent: Object | None) -> bool:
     """Return whether a parent was stopped or deleted. If not, its pod got SIGTERM only because it was evicted."""
-    return parent is None or stopping(parent) or bool(parent["metadata"].get("deletionTimestamp"))
+    return parent is None or stopping(parent) or Meta(parent).is_being_deleted
 
 
 def stop(kube: Kube, run: str) -> None:
@@ -105,7 +106,7 @@ def orphans(workflows: Sequence[Object]) -> list[str]:
         name_of(workflow)
         for workflow in workflows
         for annotation in (OWNER_UID, CALLER_UID)
-        if (owner := (workflow["metadata"].get("annotations") or {}).get(annotation))
+        if (owner := Meta(workflow).annotations.get(annotation))
         and owner not in live_uids
         and not is_over(workflow)
         and not stopping(workflow)

@@ -10,6 +10,7 @@ from itertools import zip_longest
 from steps.clients.kube import workflows
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY, OUT_OF_MEMORY, describe, failure_of, failures_of, is_generic
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.workflows import FAILED, OVER, nodes_of, outputs_of, supplied_parameters, suspended_nodes
 from steps.core import timestamps
 
@@ -98,7 +99,7 @@ def pod_name(workflow: Object, node: Object) -> str:
     if node.get("type") != "Pod":
         return ""
     name, identity = workflow["metadata"]["name"], str(node["id"])
-    name_format = (workflow["metadata"].get("annotations") or {}).get("workflows.argoproj.io/pod-name-format")
+    name_format = Meta(workflow).annotations.get("workflows.argoproj.io/pod-name-format")
     if identity == name or name_format == "v1":
         return identity
     template = node["templateRef"]["template"] if "templateRef" in node else node.get("templateName", "")

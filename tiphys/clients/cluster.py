@@ -18,6 +18,7 @@ from steps.clients.kube.api import KubeApi, Object
 from steps.clients.kube.bodies import decode_secret, parse_status, without_empty
 from steps.clients.kube.connection import READ_SECONDS, NoAnswer, read_body
 from steps.clients.kube.kubeconfig import Kubeconfig, kubeconfig_files
+from steps.clients.kube.metadata import Meta
 from steps.cluster.model.client import RESOURCES
 from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.cluster.model.people import SUBMITTED_BY
@@ -110,7 +111,7 @@ def path_to(resource: str, namespace: str, name: str = "") -> str:
 
 def is_internal(template: Object) -> bool:
     """Return whether a template is used only by the Tiphys schedules."""
-    return (template["metadata"].get("labels") or {}).get(INTERNAL_LABEL) == "true"
+    return Meta(template).labels.get(INTERNAL_LABEL) == "true"
 
 
 class Cluster:
@@ -192,7 +193,7 @@ class Cluster:
     def create_workflow(self, workflow: Object, dry_run: bool = False) -> Object:
         """Create a Workflow in the user's name. With `dry_run`, the API server only validates it."""
         if signature := self.signature(SUBMITTED_BY):
-            annotations = workflow["metadata"].get("annotations", {}) | signature
+            annotations = Meta(workflow).annotations | signature
             workflow = workflow | {"metadata": workflow["metadata"] | {"annotations": annotations}}
         return self.call("POST", self.argo("workflows"), workflow, query={"dryRun": "All"} if dry_run else None)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from eventsources.scopes import ANNOTATION
+from steps.clients.kube.metadata import Meta
 from steps.clients.s3.settings import CONFIG_MAP
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import Forbidden, NotFound
@@ -29,4 +30,4 @@ def _annotations(cluster: Cluster) -> dict[str, str]:
         settings = cluster.get("configmaps", CONFIG_MAP)
     except (NotFound, Forbidden):
         return {}
-    return settings["metadata"].get("annotations") or {}
+    return Meta(settings).annotations

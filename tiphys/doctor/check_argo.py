@@ -12,6 +12,7 @@ import yaml
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
+from steps.clients.kube.metadata import Meta
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.model.standby_role import role_of
@@ -160,7 +161,7 @@ def _settings(config: ArgoConfig) -> Iterator[Finding]:
 def _parallelism(kube: Kube, config: ArgoConfig) -> Iterator[Finding]:
     limits = {name: str(config.get(name)) for name in ("parallelism", "namespaceParallelism")}
     with suppress(Forbidden, NotFound):
-        labels = kube.call("GET", f"/api/v1/namespaces/{kube.namespace}")["metadata"].get("labels") or {}
+        labels = Meta(kube.call("GET", f"/api/v1/namespaces/{kube.namespace}")).labels
         if PARALLELISM_LABEL in labels:
             limits = {"parallelism": limits["parallelism"], PARALLELISM_LABEL: labels[PARALLELISM_LABEL]}
     numbers = [(int(value), name) for name, value in limits.items() if value.isdecimal() and int(value) > 0]
@@ -170,7 +171,7 @@ def _parallelism(kube: Kube, config: ArgoConfig) -> Iterator[Finding]:
     endless = 0
     with suppress(Forbidden, NotFound):
         clusters = clusters_with_declared(kube)
-        labels = [item["metadata"].get("labels") or {} for item in clusters]
+        labels = [Meta(item).labels for item in clusters]
         endless = sum(each.get(name) == "on" for each in labels for name in (BINLOGS_LABEL, JOIN_GUARD))
         endless += len(with_mirror(declarations_of(kube), clusters, kube.namespace))
         endless += sum(role_of(each).must_be_fenced for each in clusters)

@@ -9,6 +9,7 @@ from contextlib import suppress
 from steps.clients.kube import installation
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
+from steps.clients.kube.metadata import Meta
 from steps.clients.s3.settings import CONFIG_MAP
 from steps.cluster.model.spec.profiles import DEFAULT, PROFILES, parse_profile
 from steps.core.documents import lookup
@@ -62,11 +63,7 @@ def storage_class(kube: Kube) -> Finding:
         return Finding("storage-class", WARNING, "you do not have permission to list storage classes")
     if finding := _class_of_default_profile(kube, [item["metadata"]["name"] for item in listed]):
         return finding
-    defaults = [
-        item["metadata"]["name"]
-        for item in listed
-        if (item["metadata"].get("annotations") or {}).get(DEFAULT_CLASS) == "true"
-    ]
+    defaults = [item["metadata"]["name"] for item in listed if Meta(item).annotations.get(DEFAULT_CLASS) == "true"]
     if defaults:
         return Finding("storage-class", OK, f"{', '.join(defaults)} is the default")
     names = ", ".join(item["metadata"]["name"] for item in listed) or "none"
@@ -107,7 +104,7 @@ def namespace(kube: Kube, operator: Controllers, *, with_bus: bool = True) -> It
         text = f"{kube.namespace} is being deleted"
         yield Finding("namespace", ERROR, text, ("wait until it is gone, then install",), blocks=True)
         return
-    level = (live["metadata"].get("labels") or {}).get(ENFORCE, "")
+    level = Meta(live).labels.get(ENFORCE, "")
     if level == "restricted" and not operator.is_stand_in:
         text = f"{kube.namespace}: Pod Security level {level} rejects the default pods of Oracle's operator"
         label = kubectl(f"label --overwrite namespace {kube.namespace} {ENFORCE}=baseline")

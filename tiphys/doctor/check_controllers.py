@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from tiphys.clients.objects import Kube
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
 from tiphys.errors import Forbidden, NotFound
@@ -124,7 +125,7 @@ def _controllers(part: Upstream, listed: list[Object]) -> Iterator[tuple[Object,
     """Yield each workload that runs a dependency's controller, with the controller's container."""
     for workload in listed:
         pod = workload["spec"]["template"]
-        labels = {**(pod["metadata"].get("labels") or {}), **(workload["metadata"].get("labels") or {})}
+        labels = {**Meta(pod).labels, **Meta(workload).labels}
         if _MANAGED_LABELS & set(labels):
             continue
         containers = pod["spec"]["containers"]

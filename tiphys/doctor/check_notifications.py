@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from steps.clients.kube.metadata import Meta
 from steps.cluster.model.policy.settings import SETTINGS
 from steps.orchestration.notify import senders, settings, state
 from tiphys.clients.objects import Kube
@@ -24,7 +25,7 @@ def check(kube: Kube) -> Finding:
 
     test = f"tiphys notify test -n {kube.namespace}"
     try:
-        annotations = read("configmaps", SETTINGS).get("metadata", {}).get("annotations") or {}
+        annotations = Meta(read("configmaps", SETTINGS)).annotations
         name = annotations.get(settings.RENAMED, settings.NOTIFY_SECRET)
         found = settings.parse(read("secrets", name) or None, {}, name)
         stored = read("configmaps", state.STATE_CONFIGMAP).get("data") or {}

@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
+from steps.clients.kube.metadata import Meta
 from steps.clients.s3 import gateway
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
@@ -49,7 +50,7 @@ def check(kube: Kube, s3: S3 | None) -> Finding:  # noqa: C901
         return Finding(
             "s3", ERROR, text, ("install with --backup-volume SIZE, or configure a bucket:", *_INSTALL_COMMAND)
         )
-    if settings.prefix and (config_map["metadata"].get("labels") or {}).get(_TYPE_LABEL) != _PARAMETER:
+    if settings.prefix and Meta(config_map).labels.get(_TYPE_LABEL) != _PARAMETER:
         text = f"Argo cannot read s3-prefix from {CONFIG_MAP}, so it stores reports outside the prefix"
         label = (
             f"kubectl -n {kube.namespace} label --overwrite configmap {CONFIG_MAP} \\",

@@ -10,6 +10,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.kube.workflows import arguments_of, nodes_of, phase_of, template_of
 from steps.cluster.health.placement import ROLE_LABEL
@@ -92,7 +93,7 @@ def read_details(cluster: Cluster, row: Row, now: datetime) -> Details:
 
 
 def _member(pod: Object) -> Member:
-    role = (pod["metadata"].get("labels") or {}).get(ROLE_LABEL, "")
+    role = Meta(pod).labels.get(ROLE_LABEL, "")
     return Member(name_of(pod), role.lower(), is_ready(pod), pod["spec"].get("nodeName", ""))
 
 

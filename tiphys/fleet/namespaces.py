@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 
 from steps.backups.status.keys import UsableKeys
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.s3.settings import Settings
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.cluster.model.policy.declared import CONFIG_MAP, Declarations
@@ -82,7 +83,7 @@ def read_namespace(cluster: Cluster, name: str, known: Sequence[Object] | None, 
         clusters = error.message
     if isinstance(clusters, str):
         return Namespace(name, clusters)
-    permanent = [item for item in clusters if SCRATCH_LABEL not in (item["metadata"].get("labels") or {})]
+    permanent = [item for item in clusters if SCRATCH_LABEL not in Meta(item).labels]
     namespace = Namespace(name, permanent, declarations_of(cluster))
     try:  # A namespace without clusters can still have a mirror.
         namespace.settings = settings_of(cluster, endpoint)

@@ -8,6 +8,7 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.workflows import CRON_LABEL
 from steps.cluster.health.finding import CRITICAL, OK, SEVERITIES, UNKNOWN, WARNING
 from steps.core.timestamps import require_time
@@ -69,7 +70,7 @@ def health_of(
 
 
 def _operator_status(cluster: Object) -> tuple[str, str]:
-    if cluster["metadata"].get("deletionTimestamp"):
+    if Meta(cluster).is_being_deleted:
         return WARNING, "it is being deleted"
     status = (cluster.get("status") or {}).get("cluster") or {}
     state, online, wanted = status.get("status"), status.get("onlineInstances", 0), cluster["spec"].get("instances", 1)

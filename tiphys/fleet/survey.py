@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from steps.backups.mirror.checks import declared_name, judge_mirrors
 from steps.backups.mirror.status import MirrorStatus, mirrored_clusters, read_statuses
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.cluster.health.declared import judge_declaration
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, health
@@ -22,7 +23,6 @@ from steps.cluster.model.resource import Cluster as InnoDBCluster
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.state.follower import status_of
 from steps.core.errors import StepError
-from steps.core.timestamps import require_time
 from steps.orchestration.schedules.status import (
     BACKUP_ANNOTATION,
     REAP,
@@ -183,7 +183,7 @@ def _add_bucket(row: Row, namespace: Namespace, resource: Object | None, buckets
         if isinstance(namespace.settings, str):
             raise ToolError(namespace.settings)
         stored = StoredCluster(buckets.manifests(namespace.settings), namespace.name, row.cluster, namespace.keys)
-        _add_stored(row, stored, require_time(resource["metadata"]["creationTimestamp"]) if resource else None)
+        _add_stored(row, stored, Meta(resource).created_at if resource else None)
         if needs_history:
             with _or_unknown(row, "drill"):
                 drills = filter(None, (row.drill, stored.last_drill()))

@@ -11,6 +11,7 @@ import hashlib
 from collections.abc import Iterable
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 
 MANAGED_BY = "app.kubernetes.io/managed-by"
 TOOL = "tiphys"
@@ -46,7 +47,7 @@ def member(obj: Object, namespace: str) -> Object:
 
 def owner(live: Object) -> str:
     """Return the ID of the ApplySet that an object belongs to, or ""."""
-    return str((live["metadata"].get("labels") or {}).get(PART_OF, ""))
+    return Meta(live).labels.get(PART_OF, "")
 
 
 def is_member(live: Object, namespace: str) -> bool:
@@ -56,7 +57,7 @@ def is_member(live: Object, namespace: str) -> bool:
     ApplySet label too. For example, Argo Events copies an EventBus's labels to the Secrets and the ConfigMap that it
     creates for the bus.
     """
-    return owner(live) == set_id(namespace) and not live["metadata"].get("ownerReferences")
+    return owner(live) == set_id(namespace) and not Meta(live).owners
 
 
 def group_kind(obj: Object) -> GroupKind:
@@ -91,12 +92,12 @@ def parent(
 
 def namespaces_of(parent: Object | None) -> set[str]:
     """Return the namespaces in the `additional-namespaces` annotation of an ApplySet parent."""
-    annotations = (parent or {}).get("metadata", {}).get("annotations") or {}
+    annotations = Meta(parent or {}).annotations
     return {name for name in str(annotations.get(NAMESPACES, "")).split(",") if name}
 
 
 def kinds_of(parent: Object | None) -> set[GroupKind]:
     """Return the kinds of object that an ApplySet contains, according to its parent ConfigMap."""
-    annotations = (parent or {}).get("metadata", {}).get("annotations") or {}
+    annotations = Meta(parent or {}).annotations
     kind_names = [name for name in str(annotations.get(KINDS, "")).split(",") if name]
     return {(group, kind) for kind, _, group in (name.partition(".") for name in kind_names)}

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from workflows.building.overrides import ARTIFACTS_LABEL
 
 CONFIG_MAP = "tiphys-artifacts"
@@ -25,7 +26,7 @@ def use_own_repository(objects: Iterable[Object]) -> list[Object]:
     """
     return [
         {**manifest, "spec": {**manifest["spec"], "artifactRepositoryRef": {"configMap": CONFIG_MAP, "key": KEY}}}
-        if ARTIFACTS_LABEL in (manifest["metadata"].get("labels") or {})
+        if ARTIFACTS_LABEL in Meta(manifest).labels
         else manifest
         for manifest in objects
     ]

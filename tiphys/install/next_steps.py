@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
+from steps.clients.kube.metadata import Meta
 from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL, DRILLS_LABEL, GAME_DAY_LABEL, SCRATCH_LABEL
 from steps.cluster.model.policy.declared import CONFIG_MAP as DECLARED
 from steps.orchestration.incidents.targets import INCIDENTS_LABEL
@@ -89,7 +90,7 @@ def find_clusters(kube: Kube) -> Clusters | None:
     clusters = {}
     for cluster in listed:
         name = cluster["metadata"]["name"]
-        labels = cluster["metadata"].get("labels") or {}
+        labels = Meta(cluster).labels
         if SCRATCH_LABEL not in labels:
             clusters[name] = [feature for feature, (label, value) in _FEATURES.items() if labels.get(label) == value]
     return dict(sorted(clusters.items()))

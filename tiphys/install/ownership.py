@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from tiphys.clients.objects import Kube, display_name
 from tiphys.errors import ToolError
 from tiphys.install import applyset
@@ -17,7 +18,7 @@ class NotOurs(ToolError):
 
 def is_tiphys(live: Object) -> bool:
     """Return whether an object comes from the Tiphys manifests, regardless of which tool applied them."""
-    labels = live["metadata"].get("labels") or {}
+    labels = Meta(live).labels
     return applyset.TOOL in (labels.get(PART_OF), labels.get(applyset.MANAGED_BY))
 
 
@@ -26,9 +27,9 @@ def helm_release(live: Object) -> str:
 
     Argo CD renders a chart without creating a release, so the object may have only the label.
     """
-    if name := (live["metadata"].get("annotations") or {}).get("meta.helm.sh/release-name"):
+    if name := Meta(live).annotations.get("meta.helm.sh/release-name"):
         return f"the Helm release {name}"
-    return "a Helm chart" if (live["metadata"].get("labels") or {}).get(applyset.MANAGED_BY) == "Helm" else ""
+    return "a Helm chart" if Meta(live).labels.get(applyset.MANAGED_BY) == "Helm" else ""
 
 
 def check(live: Object, namespace: str) -> None:

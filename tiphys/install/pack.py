@@ -13,6 +13,7 @@ from pathlib import Path
 import tiphys
 from eventsources.scopes import separate_tokens
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from tiphys.clients.objects import Kube
 from tiphys.errors import ToolError
 from tiphys.install import applyset, artifacts, images, instance, kustomize, parts, pod_values
@@ -265,7 +266,7 @@ def _set_address(ingress: Object, options: InstallOptions) -> None:
     Raises:
         ToolError: --host or --allow is missing.
     """
-    annotations = ingress["metadata"].get("annotations", {})
+    annotations = Meta(ingress).annotations
     if not options.host or not options.allow:
         raise ToolError(
             "an ingress overlay needs the webhook's host name and the addresses that may call it: --host "

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from steps.clients.kube.metadata import Meta
+
 LABEL = "tiphys.dev/part"
 """Label that assigns an object to an optional part of Tiphys, such as `events`. Required objects lack this label."""
 
@@ -25,7 +27,7 @@ NAMESPACE = "namespace"
 def part_of(manifest: dict[str, Any]) -> str:
     if manifest["kind"] == "Namespace":
         return NAMESPACE
-    return str((manifest["metadata"].get("labels") or {}).get(LABEL, KIT))
+    return Meta(manifest).labels.get(LABEL, KIT)
 
 
 def suffixed(name: str, namespace: str) -> str:

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.s3.settings import CONFIG_MAP as SETTINGS
 from tiphys.clients.objects import MANAGER, Kube, display_name
 from tiphys.errors import Conflict, Forbidden, NotFound, ToolError
@@ -146,7 +147,7 @@ def stale(kube: Kube, parent: Object | None, desired: Iterable[Object], *, leave
         for manifest in members(kube, kinds, applyset.namespaces_of(parent))
         # Never prune Secrets or user-supplied settings. They are in use although the manifests do not contain them.
         if manifest["kind"] != "Secret"
-        and not (manifest["metadata"].get("annotations") or {}).get(GIVEN)
+        and not Meta(manifest).annotations.get(GIVEN)
         and identity(manifest) not in names
     ]
 

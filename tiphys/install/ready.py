@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.core.polling import now, poll
 from tiphys.clients.objects import Kube, display_name
 from tiphys.errors import Forbidden
@@ -72,8 +73,7 @@ def _pods(kube: Kube, manifest: Object) -> list[Object]:
     return [
         pod
         for pod in pods
-        if not pod["metadata"].get("deletionTimestamp")
-        and (pod.get("status") or {}).get("phase") not in ("Failed", "Succeeded")
+        if not Meta(pod).is_being_deleted and (pod.get("status") or {}).get("phase") not in ("Failed", "Succeeded")
     ]
 
 

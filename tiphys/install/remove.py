@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.core import polling
 from steps.core.runbook import is_endless
 from steps.core.text import join_names
@@ -129,7 +130,7 @@ def all_objects(kube: Kube) -> list[str]:
                 continue
             for item in listed:
                 is_default = (item["kind"], item["metadata"]["name"]) in _DEFAULT_OBJECTS
-                if not is_default and not item["metadata"].get("ownerReferences"):
+                if not is_default and not Meta(item).owners:
                     names.add(display_name(item))
     return sorted(names)
 
@@ -196,7 +197,7 @@ def _archives_binlogs(run: Object) -> bool:
 
     These runs do not block an uninstall, because they run continuously and are safe to stop.
     """
-    schedule = (run["metadata"].get("labels") or {}).get("workflows.argoproj.io/cron-workflow")
+    schedule = Meta(run).labels.get("workflows.argoproj.io/cron-workflow")
     return is_endless(_template(run)) or schedule == "schedule-binlogs"
 
 
@@ -261,11 +262,11 @@ def dependants(kube: Kube, deleted: list[Object]) -> list[Object]:
         newly_owned = {
             item["metadata"]["uid"]: item
             for item in listed
-            if owners & {ref["uid"] for ref in item["metadata"].get("ownerReferences") or []}
+            if owners & {ref["uid"] for ref in Meta(item).owners}
             or (
                 item["kind"] == "PersistentVolumeClaim"
-                and item["metadata"].get("deletionTimestamp")
-                and (item["metadata"].get("labels") or {}).get("eventbus-name") in buses
+                and Meta(item).is_being_deleted
+                and Meta(item).labels.get("eventbus-name") in buses
             )
         }
         if set(newly_owned) <= set(owned):

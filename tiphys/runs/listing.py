@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.workflows import CRON_LABEL, OVER
 from steps.cluster.model.origin import describe_person, trigger_of
 from steps.cluster.model.people import people_of
@@ -35,14 +36,14 @@ def template_rows(templates: Sequence[Object]) -> list[dict[str, str]]:
 
 def purpose(template: Object) -> str:
     """Return a template's one-line summary, or its title if it has no summary."""
-    annotations = template["metadata"].get("annotations") or {}
+    annotations = Meta(template).annotations
     first = str(annotations.get(LINE) or "").strip().partition("\n")[0]
     return first.rstrip(".") or str(annotations.get(TITLE) or "")
 
 
 def about(template: Object) -> str:
     """Return a template's full description in Markdown, or its summary if it has no description."""
-    annotations = template["metadata"].get("annotations") or {}
+    annotations = Meta(template).annotations
     return str(annotations.get(ABOUT) or annotations.get(LINE) or "").strip()
 
 
@@ -130,7 +131,7 @@ def run_rows(
 def _template_of(workflow: Object) -> str:
     """Return the name of the CronWorkflow that started a run. For any other run, return its template's name."""
     reference = (workflow["spec"].get("workflowTemplateRef") or {}).get("name")
-    labels = workflow["metadata"].get("labels") or {}
+    labels = Meta(workflow).labels
     return str(labels.get(CRON_LABEL) or reference or "")
 
 

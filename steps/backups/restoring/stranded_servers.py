@@ -14,6 +14,7 @@ from datetime import UTC, datetime
 from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import describe_undo, put_back
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.cluster.model.client import Kube
@@ -89,7 +90,7 @@ def _release(kube: Kube, pod: Object, credentials: Credentials) -> None:
             _annotate(kube, name, PENDING)
             for channel in channels:
                 remove_channel(connection, channel)
-        elif (pod["metadata"].get("annotations") or {}).get(ANNOTATION) != PENDING:
+        elif Meta(pod).annotations.get(ANNOTATION) != PENDING:
             return
     log("recovery-channel-removed", pod=name)
     _annotate(kube, name, datetime.now(UTC).isoformat())

@@ -31,6 +31,7 @@ from steps.backups.scratch.records import (
 from steps.backups.scratch.spec import scratch_fields, scratch_profiles, source_from_backup
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.owner import owner_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
@@ -297,7 +298,7 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
     for claim in claims:
         _delete(kube, "persistentvolumeclaims", str(claim["metadata"]["name"]))
     secret = kube.find("secrets", secret_name(name))
-    if secret is not None and (secret["metadata"].get("labels") or {}).get(LABEL) == workflow:
+    if secret is not None and Meta(secret).labels.get(LABEL) == workflow:
         _delete(kube, "secrets", secret_name(name))
     retry_on_conflict(
         lambda: _remove_finalizer(kube, name), f"The finalizer of scratch cluster {name} could not be removed"
@@ -311,13 +312,13 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
 def _remove_finalizer(kube: Kube, name: str) -> None:
     """Remove the finalizer that Tiphys 0.1.0 and earlier added to scratch clusters. Nothing else removes it."""
     found = kube.find_cluster(name)
-    if found and OLD_FINALIZER in (finalizers := found["metadata"].get("finalizers") or []):
+    if found and OLD_FINALIZER in (finalizers := Meta(found).finalizers):
         patch = {"metadata": {"finalizers": [finalizer for finalizer in finalizers if finalizer != OLD_FINALIZER]}}
         kube.patch_cluster(name, patch, resource_version=found.resource_version)
 
 
 def _belongs(claim: Object, cluster: str) -> bool:
-    labels = claim["metadata"].get("labels") or {}
+    labels = Meta(claim).labels
     names = {claim_name(cluster, ordinal) for ordinal in range(MOST_SERVERS)}
     return labels.get(CLUSTER_LABEL, cluster) == cluster and claim["metadata"]["name"] in names
 

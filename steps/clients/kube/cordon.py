@@ -11,6 +11,7 @@ import json
 from dataclasses import asdict, dataclass, replace
 
 from steps.clients.kube.api import KubeApi, Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.retry import retry_on_conflict
 from steps.core.errors import Refused
 from steps.core.log import log
@@ -44,7 +45,7 @@ def read(node: Object) -> Cordon | None:
     A malformed annotation is returned as a `Cordon` without an owner, so that the node is never uncordoned
     automatically.
     """
-    text = (node["metadata"].get("annotations") or {}).get(ANNOTATION)
+    text = Meta(node).annotations.get(ANNOTATION)
     if not text:
         return None
     try:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.core.documents import lookup
 
 
@@ -29,7 +30,7 @@ def has_condition(pod: Object, kind: str) -> bool:
 
 def is_terminating(pod: Object) -> bool:
     """Return whether the pod has a deletion timestamp."""
-    return bool(pod["metadata"].get("deletionTimestamp"))
+    return Meta(pod).is_being_deleted
 
 
 def has_ended(pod: Object) -> bool:
@@ -59,7 +60,7 @@ def abandoning_finalizers(pod: Object, now: datetime | None = None) -> list[str]
         return []
     deleted = datetime.fromisoformat(pod["metadata"]["deletionTimestamp"])
     overdue = (now or datetime.now(UTC)) - deleted > ABANDONED_AFTER
-    return [str(name) for name in pod["metadata"].get("finalizers") or []] if overdue else []
+    return Meta(pod).finalizers if overdue else []
 
 
 def release_command(pod: Object) -> str:

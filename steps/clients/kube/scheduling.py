@@ -12,6 +12,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.cordon import is_cordoned
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import has_condition
 
 BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
@@ -89,7 +90,7 @@ def selector_matches(selector: Mapping[str, Any], labels: Mapping[str, str]) -> 
 
 
 def _can_schedule(pod: Object, node: Object, volumes: Volumes) -> bool:
-    labels = node["metadata"].get("labels") or {}
+    labels = Meta(node).labels
     if any(labels.get(key) != value for key, value in (pod["spec"].get("nodeSelector") or {}).items()):
         return False
     for taint in (node.get("spec") or {}).get("taints") or []:
@@ -105,7 +106,7 @@ def _node_selector_matches(selector: Object | None, node: Object) -> bool:
     """Return whether any term of a node selector matches the node. A missing selector matches every node."""
     if not selector:
         return True
-    labels = node["metadata"].get("labels") or {}
+    labels = Meta(node).labels
     name = {"metadata.name": str(node["metadata"]["name"])}
     for term in selector.get("nodeSelectorTerms") or []:
         expressions, fields = term.get("matchExpressions") or [], term.get("matchFields") or []

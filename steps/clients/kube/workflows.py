@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.core.errors import BadParameters
 from steps.core.outputs import INTERNAL_PREFIX
 from steps.core.timestamps import format_time
@@ -41,7 +42,7 @@ def instance_labels(source: Object | None) -> dict[str, str]:
 
     A new run with this label is handled by the same Argo controller as `source`.
     """
-    labels = ((source or {}).get("metadata") or {}).get("labels") or {}
+    labels = Meta(source or {}).labels
     return {INSTANCE_LABEL: labels[INSTANCE_LABEL]} if INSTANCE_LABEL in labels else {}
 
 

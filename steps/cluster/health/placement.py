@@ -7,6 +7,7 @@ from collections import defaultdict
 from typing import Any
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import last_change, name_of
 from steps.clients.kube.scheduling import selector_matches
 from steps.cluster.health.finding import OK, WARNING, Finding, unknown
@@ -61,10 +62,7 @@ def judge_budget(placement: Placement, topology: Topology) -> list[Finding]:
     matching = [
         budget
         for budget in placement.budgets
-        if any(
-            selector_matches(budget["spec"].get("selector") or {}, pod["metadata"].get("labels") or {})
-            for pod in placement.servers
-        )
+        if any(selector_matches(budget["spec"].get("selector") or {}, Meta(pod).labels) for pod in placement.servers)
     ]
     if not matching:
         impact = "draining nodes can evict all servers at once"
@@ -170,7 +168,7 @@ def judge_labels(placement: Placement, topology: Topology) -> list[Finding]:
     mismatches = []
     for pod in placement.servers:
         member = topology.member_in_pod(name_of(pod))
-        label = (pod["metadata"].get("labels") or {}).get(ROLE_LABEL)
+        label = Meta(pod).labels.get(ROLE_LABEL)
         if member is not None and label is not None and label != member.role:
             mismatches.append(f"{name_of(pod)} is labelled {label} but is {member.role or member.state}")
     if not mismatches:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from urllib.parse import unquote
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.mysql.connection import Connection, query
 
 ACCOUNT = "tiphys.dev/account"
@@ -41,7 +42,7 @@ def read_accounts(connection: Connection, user: str) -> list[Account]:
 
 
 def is_secret_of(secret: Object, cluster: str, user: str) -> bool:
-    return (secret["metadata"].get("annotations") or {}).get(ACCOUNT) == f"{cluster}/{user}"
+    return Meta(secret).annotations.get(ACCOUNT) == f"{cluster}/{user}"
 
 
 def default_user(database: str, access: str) -> str:

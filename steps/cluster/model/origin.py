@@ -6,6 +6,7 @@ import os
 from contextlib import closing, suppress
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.workflows import CRON_LABEL
 from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.cluster.model.people import Person, people_of
@@ -14,7 +15,7 @@ from steps.core.errors import StepError
 
 def trigger_of(run: Object) -> str:
     """Return what started a run, such as `webhook`. It is empty for a run that was submitted by hand."""
-    labels = run["metadata"].get("labels") or {}
+    labels = Meta(run).labels
     trigger = str(labels.get(TRIGGER_LABEL) or ("schedule" if CRON_LABEL in labels else ""))
     return "" if trigger == "submit" else trigger
 

@@ -2,50 +2,16 @@
 
 from __future__ import annotations
 
-from datetime import datetime
-from typing import Any
-
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 
 API_GROUP = "mysql.oracle.com"
 API_VERSION = f"{API_GROUP}/v2"
 KIND = "InnoDBCluster"
 
 
-class Cluster(dict[str, Any]):
+class Cluster(Meta):
     """An InnoDBCluster at the time when it was read. It is also the resource's JSON form, and can be sent as such."""
-
-    @property
-    def name(self) -> str:
-        return str(self["metadata"]["name"])
-
-    @property
-    def namespace(self) -> str:
-        return str(self["metadata"].get("namespace") or "")
-
-    @property
-    def uid(self) -> str:
-        return str(self["metadata"]["uid"])
-
-    @property
-    def resource_version(self) -> str:
-        return str(self["metadata"]["resourceVersion"])
-
-    @property
-    def created_at(self) -> datetime:
-        return datetime.fromisoformat(self["metadata"]["creationTimestamp"])
-
-    @property
-    def is_being_deleted(self) -> bool:
-        return bool(self["metadata"].get("deletionTimestamp"))
-
-    @property
-    def labels(self) -> dict[str, str]:
-        return (self.get("metadata") or {}).get("labels") or {}
-
-    @property
-    def annotations(self) -> dict[str, str]:
-        return (self.get("metadata") or {}).get("annotations") or {}
 
     @property
     def spec(self) -> Object:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from datetime import datetime
 
 from steps.backups.catalog.listing import Backup, Catalog
 from steps.backups.status.backups import catalog_or_error
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.kubectl import kubectl
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.cluster.health.finding import CRITICAL, Finding
 from steps.cluster.model.client import Kube
@@ -25,7 +25,7 @@ CHECK = "old volumes"
 
 def newest_backup(catalog: Catalog, cluster: str, namespace: str, claims: Sequence[Object]) -> Backup | None:
     """Return the newest backup of the data on `claims`. Another cluster of that name may have had another version."""
-    created = min(datetime.fromisoformat(claim["metadata"]["creationTimestamp"]) for claim in claims)
+    created = min(Meta(claim).created_at for claim in claims)
     for backup in catalog.of(cluster, namespace):
         is_ours = not backup.foreign and backup.owner in ("", catalog.installation)
         if is_ours and backup.begin >= created:

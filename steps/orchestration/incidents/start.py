@@ -16,6 +16,7 @@ from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.cluster.model.client import Kube
@@ -118,7 +119,7 @@ def start_once(kube: Kube, request: Request, is_new: Callable[[Incident], bool],
             run, created = kube.create("workflows", wanted), True
         except Conflict:
             run = kube.get("workflows", name_of(wanted))
-        started = max(datetime.fromisoformat(run["metadata"]["creationTimestamp"]), incident.started)
+        started = max(Meta(run).created_at, incident.started)
         incident = Incident(name_of(run), started, max(started, incident.latest))
     if created or extend:
         incident = replace(incident, latest=max(incident.latest, request.at))

@@ -11,6 +11,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY, Failure, failures_of
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import CRON_LABEL, FAILED, is_over, nodes_of, outputs_of, phase_of, template_of
 from steps.core.parameters.spelling import normalize
@@ -45,7 +46,7 @@ class Run:
 
     @property
     def labels(self) -> dict[str, str]:
-        return self.workflow["metadata"].get("labels") or {}
+        return Meta(self.workflow).labels
 
     @property
     def status(self) -> Object:

@@ -8,6 +8,7 @@ import re
 from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.cluster.model.client import Kube
 from steps.cluster.model.policy.settings import SETTINGS
 from steps.core.submission import ui_address
@@ -73,7 +74,7 @@ class Settings:
 
 def read_settings(kube: Kube) -> Settings:
     settings = kube.find("configmaps", SETTINGS) or {"metadata": {}}
-    secret_name = (settings["metadata"].get("annotations") or {}).get(RENAMED, NOTIFY_SECRET)
+    secret_name = Meta(settings).annotations.get(RENAMED, NOTIFY_SECRET)
     return parse(kube.find("secrets", secret_name), settings.get("data") or {}, secret_name)
 
 

@@ -14,6 +14,7 @@ from datetime import UTC, datetime
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY
+from steps.clients.kube.metadata import Meta
 from steps.cluster.model.client import Kube
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -115,7 +116,7 @@ def sweep(kube: Kube, list_runs: Callable[[], Sequence[Object]], now: datetime |
 
 
 def _is_labelled(item: Object) -> bool:
-    return bool(((item.get("metadata") or {}).get("labels") or {}).get(_PART_OF) == "tiphys")
+    return Meta(item).labels.get(_PART_OF) == "tiphys"
 
 
 def _skip_history(kube: Kube, now: datetime) -> None:

@@ -6,6 +6,7 @@ reset it. If the label is removed anyway, the CronWorkflow runs within a minute 
 
 from __future__ import annotations
 
+from steps.clients.kube.metadata import Meta
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.policy.declaration import JOIN_GUARD
@@ -24,7 +25,7 @@ def set_idle(kube: Kube, *, idle: bool) -> None:
     value = "true" if idle else None
     try:
         schedule = kube.find("cronworkflows", SCHEDULE)
-        if schedule is not None and (schedule["metadata"].get("labels") or {}).get(IDLE_LABEL) != value:
+        if schedule is not None and Meta(schedule).labels.get(IDLE_LABEL) != value:
             kube.label("cronworkflows", SCHEDULE, {IDLE_LABEL: value})
             log("schedule-interval-changed", schedule=SCHEDULE, idle=idle)
     except StepError as error:

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, INSTANCE_LABEL, phase_of
 from steps.cluster.model.client import Kube
@@ -187,7 +188,7 @@ def create_run(kube: Kube, run: Object) -> int:
     except Conflict:
         existing = kube.get("workflows", name)
         see_logs = f"See `tiphys logs {name} -n {kube.namespace}`."
-        labels = existing["metadata"].get("labels") or {}
+        labels = Meta(existing).labels
         wanted = run["metadata"]["labels"]
         if any(labels.get(label) != value for label, value in wanted.items() if label != INSTANCE_LABEL):
             # An unrelated Workflow already has the scheduled run's name. Fail, so that the missed run is noticed.

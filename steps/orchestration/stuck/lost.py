@@ -13,6 +13,7 @@ from datetime import UTC, datetime, timedelta
 from steps.clients.kube.api import KubeApi, Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.lost_nodes import node_of, silent_nodes
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import has_ended, name_of
 from steps.clients.kube.workflows import WORKFLOW_LABEL
 from steps.core.documents import lookup
@@ -42,7 +43,7 @@ class LostStep:
 
 def run_of_step(pod: Object) -> str:
     """Return the run of a step that has not ended, or an empty string for any other pod, such as a MySQL server."""
-    labels = pod["metadata"].get("labels") or {}
+    labels = Meta(pod).labels
     is_ours = labels.get("app.kubernetes.io/part-of") == "tiphys"
     # A cluster's `podLabels` could give its servers any label, but not this owner.
     is_argos = any(owner["kind"] == "Workflow" for owner in lookup(pod, "metadata", "ownerReferences") or [])

@@ -9,6 +9,7 @@ from urllib.parse import quote
 import click
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Connection, query, quoted, session
 from steps.clients.mysql.password_hash import hash_like, matches
 from steps.cluster.health.secret_advice import (
@@ -174,7 +175,7 @@ class _CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Foun
         """Return the default name, or one with a digest if another account, such as my-app for my_app, has taken it."""
         usual = default_secret(self.cluster, user)
         unique = digest_secret(self.cluster, user)
-        annotations = ((self.kube.find("secrets", usual) or {}).get("metadata") or {}).get("annotations") or {}
+        annotations = Meta(self.kube.find("secrets", usual) or {}).annotations
         owner_cluster, _, owner = annotations.get(ACCOUNT, "").partition("/")
         is_taken = owner_cluster == self.cluster and owner != user
         return unique if is_taken or self.kube.find("secrets", unique) else usual

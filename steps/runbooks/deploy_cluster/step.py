@@ -11,6 +11,7 @@ import click
 
 from steps.backups.restoring import stored_request
 from steps.clients.kube.errors import Conflict
+from steps.clients.kube.metadata import Meta
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials
 from steps.cluster.model import options as shared
 from steps.cluster.model.client import Kube
@@ -402,9 +403,9 @@ def _allowed_difference(kube: Kube, existing: Cluster, request: ClusterRequest, 
 
 
 def _describe_patch(patch: dict[str, Any]) -> list[str]:
-    labels = patch.get("metadata", {}).get("labels", {})
+    labels = Meta(patch).labels
     actions = [f"set the label {key}={value}" for key, value in labels.items()]
-    annotations = patch.get("metadata", {}).get("annotations", {})
+    annotations = Meta(patch).annotations
     actions += [f"set the annotation {key}={value}" for key, value in annotations.items()]
     spec = patch.get("spec", {})
     if "instances" in spec:

@@ -13,6 +13,7 @@ from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import arguments_of, has_not_started
 from steps.cluster.model import client
@@ -88,7 +89,7 @@ def _take_over_waiting_runs(kube: Kube, workflow: str, progress: _Progress) -> b
     """
     alerts, runs = list[Alert](), list[Object]()
     for run in kube.all("workflows", f"{TEMPLATE_LABEL}={NAME}"):
-        if name_of(run) != workflow and has_not_started(run) and not run["metadata"].get("deletionTimestamp"):
+        if name_of(run) != workflow and has_not_started(run) and not Meta(run).is_being_deleted:
             # If a waiting run has malformed alerts, do not take it over. It reports the error itself when it starts.
             with suppress(BadParameters):
                 alerts += parse_alerts(arguments_of(run).get("alerts", "?"))

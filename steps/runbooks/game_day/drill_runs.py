@@ -8,6 +8,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound, Unreachable
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import is_over, phase_of
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
@@ -65,7 +66,7 @@ def set_owner(kube: Kube, parent: Object, child: Object) -> None:
         return
     metadata = parent["metadata"]
     owner = {key: parent[key] for key in ("apiVersion", "kind")} | {"name": metadata["name"], "uid": metadata["uid"]}
-    if not child["metadata"].get("ownerReferences"):
+    if not Meta(child).owners:
         with suppress(NotFound):
             kube.patch("workflows", name_of(child), {"metadata": {"ownerReferences": [owner]}})
 

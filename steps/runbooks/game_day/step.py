@@ -17,6 +17,7 @@ from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import (
     FAILED,
@@ -185,7 +186,7 @@ class GameDay:
         self._follow(number, child)
         ended_workflow = self._kube.find("workflows", child.run)
         # If the game day is being deleted, do not set it as the drill's owner. Kubernetes would delete the drill too.
-        if ended_workflow and (parent := self._parent()) and not parent["metadata"].get("deletionTimestamp"):
+        if ended_workflow and (parent := self._parent()) and not Meta(parent).is_being_deleted:
             drill_runs.set_owner(self._kube, parent, ended_workflow)
         self._save()
         return child

@@ -8,6 +8,7 @@ keeps the attempt's locks, and does not end if it is stopped.
 from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.workflows import is_over, nodes_of
 from steps.core.timestamps import parse_time
 
@@ -16,7 +17,7 @@ _IDLE = timedelta(minutes=1)
 
 
 def is_stuck(run: Object, now: datetime) -> bool:
-    if is_over(run) or _RESUBMITTED not in (run["metadata"].get("labels") or {}):
+    if is_over(run) or _RESUBMITTED not in Meta(run).labels:
         return False
     nodes = nodes_of(run).values()
     running = [node for node in nodes if node.get("phase") == "Running"]

@@ -12,6 +12,7 @@ from contextlib import suppress
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, Forbidden, Invalid, NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.cluster.locks.record import ClusterLock
@@ -55,7 +56,7 @@ def with_size(stateful_set: Object, size: str) -> Object:
 def is_outdated(pod: Object, stateful_set: Object) -> bool:
     """Return whether a pod would get a different pod template if it were created again."""
     latest = (stateful_set.get("status") or {}).get("updateRevision")
-    return bool(latest) and (pod["metadata"].get("labels") or {}).get(REVISION_LABEL) != latest
+    return bool(latest) and Meta(pod).labels.get(REVISION_LABEL) != latest
 
 
 def held_by_partition(stateful_set: Object, pods: list[Object]) -> list[str]:
@@ -71,7 +72,7 @@ def held_by_partition(stateful_set: Object, pods: list[Object]) -> list[str]:
 def replacement_refusals(kube: Kube, stateful_set: Object, size: str) -> list[str]:
     """Return the reasons why a StatefulSet could not be deleted and created again without restarting its pods."""
     name = name_of(stateful_set)
-    if finalizers := stateful_set["metadata"].get("finalizers"):
+    if finalizers := Meta(stateful_set).finalizers:
         return [f"the finalizer {', '.join(finalizers)} would block the replacement of StatefulSet {name}: remove it"]
     trial = with_size(stateful_set, size)
     trial["metadata"]["name"] = f"{name}-resize-trial"  # Even a dry run fails if the name is in use.
@@ -90,7 +91,7 @@ def replacement_refusals(kube: Kube, stateful_set: Object, size: str) -> list[st
 def read_saved(kube: Kube, cluster: Cluster) -> Object | None:
     """Return the saved StatefulSet, or None if there is none or it belongs to an earlier cluster of the same name."""
     saved = kube.find("configmaps", saved_name(cluster.name))
-    if saved is None or cluster.uid not in [owner["uid"] for owner in saved["metadata"].get("ownerReferences") or []]:
+    if saved is None or cluster.uid not in [owner["uid"] for owner in Meta(saved).owners]:
         return None
     manifest: Object = json.loads(saved["data"][KEY])
     return manifest

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 import click
 
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.cluster.locks.queue import unfinished_rollback
 from steps.cluster.locks.record import SUSPENDED, ClusterLock
@@ -144,7 +145,7 @@ class _ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found])
             return
         for _ in poll(stateful_set.CONTROLLER_SECONDS, interval=0.2):
             pods = [pod for pod in self.kube.servers(self.cluster) if not is_terminating(pod)]
-            orphans = [name_of(pod) for pod in pods if not pod["metadata"].get("ownerReferences")]
+            orphans = [name_of(pod) for pod in pods if not Meta(pod).owners]
             if not orphans and (self.kube.get("statefulsets", self.cluster).get("status") or {}).get("updateRevision"):
                 return
         raise Temporary(

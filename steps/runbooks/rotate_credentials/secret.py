@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from urllib.parse import quote
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.cluster.health.secret_advice import secret_name
 from steps.cluster.model.application_account import is_secret_of
 from steps.cluster.model.client import Kube
@@ -94,7 +95,7 @@ def read_secret(kube: Kube, cluster: Cluster, account: str) -> AccountSecret:
         password=value(password_key),
         pending="" if owner else value(PENDING_KEY),
         host=value("rootHost") or "%",
-        rotated_by=(secret["metadata"].get("annotations") or {}).get(ROTATED_BY, ""),
+        rotated_by=Meta(secret).annotations.get(ROTATED_BY, ""),
         owner=owner,
         immutable=bool(secret.get("immutable")),
         resource_version=secret["metadata"]["resourceVersion"],

@@ -11,6 +11,7 @@ import click
 from steps.backups.status.binlogs import BinlogStatus
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import NOT_COMPLETED, OVER, arguments_of, instance_labels, template_of
 from steps.cluster.model.client import Kube
@@ -115,7 +116,7 @@ class ClusterRuns:
 
     def _replace_outdated(self, template: Object, wanted: Object) -> None:
         for run in self._running(name_of(template)):
-            scheduled = (run["metadata"].get("labels") or {}).get(TRIGGER_LABEL) == "schedule"
+            scheduled = Meta(run).labels.get(TRIGGER_LABEL) == "schedule"
             if scheduled and arguments_of(run) != arguments_of(wanted):
                 self._remove(run, "the cluster's annotation has changed")
         self._keep_running(template, wanted)
@@ -208,11 +209,11 @@ def _check_arguments(run: Object, namespace: str) -> None:
 
 def _is_live(run: Object) -> bool:
     ended = (run.get("status") or {}).get("phase") in OVER
-    return not (ended or run["metadata"].get("deletionTimestamp"))
+    return not (ended or Meta(run).is_being_deleted)
 
 
 def _created(run: Object) -> datetime:
-    return datetime.fromisoformat(run["metadata"]["creationTimestamp"])
+    return Meta(run).created_at
 
 
 def _images(spec: Object) -> set[str]:

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_terminating, name_of, why_not_ready
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.option_file import has_value
@@ -43,7 +44,7 @@ def pod_failure(pod: Object, since: datetime, pending_seconds: float, now: datet
             is_killed = container["name"] == SERVER_CONTAINER and ended.get("reason") == "OOMKilled"
             if is_killed and datetime.fromisoformat(ended["finishedAt"]) >= since:
                 return f"{name_of(pod)} was killed for lack of memory (OOMKilled). Set more memory or a smaller pool."
-    age = (now - datetime.fromisoformat(pod["metadata"]["creationTimestamp"])).total_seconds()
+    age = (now - Meta(pod).created_at).total_seconds()
     if not pod["spec"].get("nodeName") and age > pending_seconds:
         return (
             f"{name_of(pod)} stayed Pending for {pending_seconds:.0f} s and {why_not_ready(pod).rstrip('.')}. Request "

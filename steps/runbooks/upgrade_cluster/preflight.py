@@ -7,6 +7,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from steps.backups.physical.seeding.requirements import version_problems
+from steps.clients.kube.metadata import Meta
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.model.client import Kube
@@ -157,8 +158,7 @@ def preflight(
         findings=tuple(obstacles),
         refusals=tuple(reasons),
         warnings=_warnings(snapshot, versions, images, request.version),
-        updates_paused=STRATEGY_ANNOTATION
-        in ((kube.get("statefulsets", cluster)["metadata"].get("annotations")) or {}),
+        updates_paused=STRATEGY_ANNOTATION in Meta(kube.get("statefulsets", cluster)).annotations,
     )
     if not (plan.is_done or path.refused or request.sync_paused):
         plan = replace(plan, refusals=(*sync_refusals(snapshot.cluster, str(request.version)), *plan.refusals))

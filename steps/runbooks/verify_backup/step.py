@@ -193,7 +193,7 @@ def has_archive(kube: Kube, bucket: Bucket, cluster: str) -> bool:
     """Return whether binlog archiving is enabled for a cluster. For a deleted cluster, check for an archive in S3."""
     if (found := kube.find_cluster(cluster)) is None:
         return bool(bucket.folders(f"{FOLDER}/{kube.namespace}/{cluster}/"))
-    return (with_declared(kube, found)["metadata"].get("labels") or {}).get(BINLOGS_LABEL) == "on"
+    return with_declared(kube, found).labels.get(BINLOGS_LABEL) == "on"
 
 
 def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False) -> Manifest | str:

@@ -37,6 +37,7 @@ from steps.backups.physical.stored import PhysicalBackup
 from steps.backups.restoring.cloning import wait_for_members
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import backoff_reason, name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.held_gtids import executed
@@ -223,7 +224,7 @@ def _donor_secret(kube: Kube, cluster: Cluster, login: Credentials) -> Iterator[
     if (found := kube.find("secrets", name)) is None:
         values = {"rootPassword": login.password}
         kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": values})
-    elif [each["uid"] for each in found["metadata"].get("ownerReferences", ())] == [cluster.uid]:
+    elif [each["uid"] for each in Meta(found).owners] == [cluster.uid]:
         _patch_secret(kube, name, {"rootPassword": login.password})
     else:
         raise StepError(f"Secret {name} does not belong to this restore. Rename it, and run the restore again.")

@@ -8,6 +8,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER, last_failure
@@ -47,7 +48,7 @@ def tags(pods: list[Object], container: str) -> dict[str, str]:
 def pause_updates(kube: Kube, name: str) -> None:
     """Set the StatefulSet's update strategy to OnDelete and save the previous strategy. The call is idempotent."""
     resource = kube.get("statefulsets", name)
-    if STRATEGY_ANNOTATION in (resource["metadata"].get("annotations") or {}) and updates_paused(resource):
+    if STRATEGY_ANNOTATION in Meta(resource).annotations and updates_paused(resource):
         return
     before = resource["spec"].get("updateStrategy") or {}
     # Kubernetes rejects a rollingUpdate field together with OnDelete.
@@ -69,7 +70,7 @@ def resume_updates(kube: Kube, name: str) -> None:
         resource = kube.get("statefulsets", name)
     except NotFound:
         return
-    text = (resource["metadata"].get("annotations") or {}).get(STRATEGY_ANNOTATION)
+    text = Meta(resource).annotations.get(STRATEGY_ANNOTATION)
     if text is None:
         return
     before = json.loads(text) or {"type": "RollingUpdate"}
@@ -82,7 +83,7 @@ def unrecoverable(pod: Object, version: str, container: str = SERVER_CONTAINER) 
 
     Return an empty string if the pod may still start or has a different tag.
     """
-    if tag(pod["spec"], container) != version or pod["metadata"].get("deletionTimestamp"):
+    if tag(pod["spec"], container) != version or Meta(pod).is_being_deleted:
         return ""
     status = pod.get("status") or {}
     for entry in [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]:

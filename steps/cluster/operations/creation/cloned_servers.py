@@ -14,6 +14,7 @@ from __future__ import annotations
 import mysql.connector
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.cluster.model.client import Kube
@@ -65,6 +66,6 @@ class ClonedServers:
 
 def _is_left_offline(pod: Object, topology: Topology) -> bool:
     view = topology.views.get(name_of(pod))
-    if view is None or is_terminating(pod) or CREATION_ANNOTATION in (pod["metadata"].get("annotations") or {}):
+    if view is None or is_terminating(pod) or CREATION_ANNOTATION in Meta(pod).annotations:
         return False
     return all(member.state == OFFLINE for member in view.members)

@@ -179,7 +179,7 @@ def _holds_no_data(claim: Object, cluster: Cluster) -> bool:
     if not spec.get("volumeName"):
         return True
     # The operator adds this finalizer before it creates the group, which takes writes before `createTime` is set.
-    if _GROUP_FINALIZER in cluster["metadata"].get("finalizers", ()):
+    if _GROUP_FINALIZER in cluster.finalizers:
         return False
     is_new = metadata["creationTimestamp"] >= cluster["metadata"]["creationTimestamp"]
     return bool(is_new and spec["volumeName"] == f"pvc-{metadata['uid']}")
@@ -189,7 +189,7 @@ def release_unstarted(kube: Kube, name: str) -> None:
     """Complete the deletion of a cluster that never started. The operator then releases its pods."""
     cluster = kube.find_cluster(name)
     if cluster and cluster.is_being_deleted and not cluster.is_initialized:
-        others = [each for each in cluster["metadata"].get("finalizers") or () if each not in _FINALIZERS]
+        others = [each for each in cluster.finalizers if each not in _FINALIZERS]
         with suppress(NotFound):
             kube.patch_cluster(name, {"metadata": {"finalizers": others}}, resource_version=cluster.resource_version)
 

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_ready, is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks.hold import acquire_lock
@@ -100,7 +101,7 @@ def release_stopped(kube: Kube, pods: Iterable[Object]) -> None:
     Kubernetes still keeps each pod until its kubelet has confirmed the end of its containers.
     """
     for pod in pods:
-        finalizers = pod["metadata"].get("finalizers") or []
+        finalizers = Meta(pod).finalizers
         others = [each for each in finalizers if each not in FINALIZERS]
         if is_terminating(pod) and others != finalizers and not server_instance(pod).container:
             with suppress(NotFound, Conflict):

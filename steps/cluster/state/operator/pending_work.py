@@ -16,6 +16,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.cluster.state.cluster_set import query_metadata
@@ -73,9 +74,7 @@ def read_pending_work(
     if primary is None:
         return PendingWork()
     online = topology.online_members
-    being_created = {
-        name_of(pod) for pod in servers if CREATION_ANNOTATION in (pod["metadata"].get("annotations") or {})
-    }
+    being_created = {name_of(pod) for pod in servers if CREATION_ANNOTATION in Meta(pod).annotations}
     unfinished = tuple(sorted(member.pod for member in online if member.pod in being_created))
     try:
         registered = registered_servers(primary, credentials, timeout)

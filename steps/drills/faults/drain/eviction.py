@@ -14,6 +14,7 @@ from enum import StrEnum
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, TooManyRequests
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import abandoning_finalizers, release_command
 from steps.clients.kube.workflows import WORKFLOW_LABEL
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
@@ -376,7 +377,7 @@ def _describe_pending(pod: Object) -> str:
     if running:
         grace = pod["metadata"].get("deletionGracePeriodSeconds")
         return f"{', '.join(running)} still running, with a grace period of {grace} s"
-    if finalizers := pod["metadata"].get("finalizers"):
+    if finalizers := Meta(pod).finalizers:
         reason = f"its containers have terminated, but finalizers block its deletion: {', '.join(finalizers)}"
         return f"{reason}. To remove them, run: {release_command(pod)}" if abandoning_finalizers(pod) else reason
     return "its containers have terminated, but the kubelet has not removed it yet"

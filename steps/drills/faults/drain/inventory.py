@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from steps.clients.kube import cordon
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.kube.scheduling import (
     Volumes,
@@ -204,7 +205,7 @@ def inspect_node(kube: Kube, cluster: str, topology: Topology, options: DrainOpt
 
 def describe_event_pod(pod: Object) -> str:
     """Return how the eviction of an Argo Events pod affects triggers, or "" for any other pod."""
-    labels, name = pod["metadata"].get("labels") or {}, f"{pod['metadata'].get('namespace')}/{name_of(pod)}"
+    labels, name = Meta(pod).labels, f"{pod['metadata'].get('namespace')}/{name_of(pod)}"
     if "eventsource-name" in labels:
         return f"{name} is an EventSource; unless it has other replicas, events are lost until it runs again"
     if "sensor-name" in labels:
@@ -292,7 +293,7 @@ def _budgets(kube: Kube, evicted: Mapping[str, Object]) -> list[DisruptionBudget
             uid
             for uid, pod in evicted.items()
             if pod["metadata"].get("namespace") == metadata["namespace"]
-            and selector_matches(selector, pod["metadata"].get("labels") or {})
+            and selector_matches(selector, Meta(pod).labels)
         )
         if uids:
             allowed = int((budget.get("status") or {}).get("disruptionsAllowed") or 0)

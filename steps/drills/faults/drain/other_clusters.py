@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import last_change, name_of, why_not_ready
 from steps.cluster.locks.cluster_lock import read
 from steps.cluster.model.client import CLUSTER_LABEL
@@ -35,13 +36,13 @@ def other_clusters_on_node(pods: Iterable[Object], own: Key) -> dict[Key, list[s
 
 def servers_of_other_clusters(pods: Iterable[Object], own: Key) -> dict[str, Key]:
     """Map the UID of each server pod in `pods` to its InnoDBCluster. Omit `own`, the cluster that the drill targets."""
-    servers = [pod for pod in pods if (pod["metadata"].get("labels") or {}).get("component") == "mysqld"]
+    servers = [pod for pod in pods if Meta(pod).labels.get("component") == "mysqld"]
     clusters = {str(pod["metadata"]["uid"]): _cluster_of(pod) for pod in servers}
     return {uid: key for uid, key in clusters.items() if key is not None and key != own}
 
 
 def _cluster_of(pod: Object) -> Key | None:
-    name = (pod["metadata"].get("labels") or {}).get(CLUSTER_LABEL)
+    name = Meta(pod).labels.get(CLUSTER_LABEL)
     return (str(pod["metadata"].get("namespace") or ""), str(name)) if name else None
 
 
