@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, fields, replace
 
-from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, SERVER_PORT, require_verified_router, session
+from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, require_verified_router
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.history import HistoryStore
 from steps.cluster.locks.hold import acquire_lock
@@ -147,7 +147,7 @@ class Drill:
         # The lock must outlive this step, because `drill-undo` reads it to undo the fault and then releases it.
         acquire_lock(context.kube, facts.cluster, lock)
         log("lock-acquired", run=facts.workflow, fault=fault.name, primary=target.pod)
-        with session(primary.address, SERVER_PORT, context.credentials, what=primary.pod) as connection:
+        with primary.session(context.credentials) as connection:
             ledger_table.prepare(connection, facts.workflow)
         self._measurement = Measurement(
             run=facts.workflow,

@@ -10,7 +10,7 @@ from typing import Any
 
 import mysql.connector
 
-from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.model.operator.diagnostics import ROUTER_ATTRIBUTES_SQL, ROUTER_VERSIONS_SQL
 from steps.cluster.state.cluster_set import read_cluster_set
 from steps.cluster.state.topology import Member, Topology
@@ -110,7 +110,7 @@ def read_settings(context: FaultContext, primary: Member) -> dict[str, str]:
     names = ", ".join(f"'{name}'" for name in SETTINGS)
     table = "performance_schema.global_variables"
     sql = f"SELECT variable_name, variable_value FROM {table} WHERE variable_name IN ({names})"
-    with session(primary.address, SERVER_PORT, context.credentials, what=primary.pod) as connection:
+    with primary.session(context.credentials) as connection:
         settings = {str(row[0]): str(row[1]) for row in query(connection, sql)}
         if ttls := sorted(set(_published(connection, "ttl"))):
             settings["router_ttl"] = ttls[-1]
@@ -144,7 +144,7 @@ def read_versions(context: FaultContext, primary: Member) -> dict[str, str]:
     """Return the versions of MySQL, Tiphys and the Routers."""
     versions = {"MySQL": primary.version, "Tiphys": version("tiphys")}
     try:
-        with session(primary.address, SERVER_PORT, context.credentials, what=primary.pod) as connection:
+        with primary.session(context.credentials) as connection:
             rows = query(connection, ROUTER_VERSIONS_SQL)
             if routers := ", ".join(sorted(str(row[0]) for row in rows if row[0])):
                 versions["Router"] = routers

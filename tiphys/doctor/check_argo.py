@@ -171,8 +171,8 @@ def _parallelism(kube: Kube, config: ArgoConfig) -> Iterator[Finding]:
     endless = 0
     with suppress(Forbidden, NotFound):
         clusters = clusters_with_declared(kube)
-        labels = [Meta(item).labels for item in clusters]
-        endless = sum(each.get(name) == "on" for each in labels for name in (BINLOGS_LABEL, JOIN_GUARD))
+        cluster_labels = [Meta(item).labels for item in clusters]
+        endless = sum(each.get(name) == "on" for each in cluster_labels for name in (BINLOGS_LABEL, JOIN_GUARD))
         endless += len(with_mirror(declarations_of(kube), clusters, kube.namespace))
         endless += sum(role_of(each).must_be_fenced for each in clusters)
     needed = endless + SPARE_SLOTS

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 from steps.backups.dumping.snapshot import lock_instance
 from steps.backups.dumping.watchdog import CHECK_SECONDS, in_background, read_waiters
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, Credentials, query
 from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.state.primary import is_switching_over
 from steps.cluster.state.topology import Member
@@ -47,7 +47,7 @@ def block_ddl(primary: Member, sources: Iterable[Member], credentials: Credentia
     def hold(stopped: threading.Event) -> None:
         nonlocal executed
         try:
-            with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
+            with primary.session(credentials) as connection:
                 query(connection, f"SET SESSION {NO_CLIENT_LIMITS}, wait_timeout = {IDLE_TIMEOUT_SECONDS}")
                 lock_instance(connection, timeout, primary.pod)
                 executed = query(connection, "SELECT @@global.gtid_executed")[0][0]
@@ -69,7 +69,7 @@ def block_ddl(primary: Member, sources: Iterable[Member], credentials: Credentia
         if failures:
             raise failures[0]
         for source in sources:
-            with session(source.address, SERVER_PORT, credentials, what=source.pod, read_timeout=60) as connection:
+            with source.session(credentials, read_timeout=60) as connection:
                 wait_for_gtids(connection, executed, CATCH_UP_SECONDS)
         yield
 

@@ -11,7 +11,7 @@ from typing import Any
 from steps.backups.dump_format.metadata import NEVER_RESTORED
 from steps.backups.loading import state
 from steps.backups.restoring.stored_request import ANNOTATION, CHOSEN, RECOVERY, Parameters, decode, parameters_of
-from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.source import SourceSpec
 from steps.cluster.state.restores.scope import ExistingObjects, read_existing_objects
@@ -173,7 +173,7 @@ def refuse_unfinished_restore(
         found = []
         with (
             suppress(*(() if member is topology.primary else (Temporary,))),
-            session(member.address, SERVER_PORT, credentials, what=member.pod) as connection,
+            member.session(credentials) as connection,
         ):
             found = [item for item in read_unfinished(connection, resource) if item.partial_data]
         if found and member is topology.primary:

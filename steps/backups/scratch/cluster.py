@@ -34,7 +34,7 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.owner import owner_of
 from steps.clients.kube.retry import retry_on_conflict
-from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
+from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.option_file import merge_settings
 from steps.cluster.locks import journal
 from steps.cluster.locks.cluster_lock import ClusterLock
@@ -129,7 +129,7 @@ def start_scratch(kube: Kube, request: VerificationRequest, workflow: str) -> Sc
     assert snapshot.topology.primary is not None
     version = snapshot.topology.primary.version
     for member in snapshot.topology.members:
-        with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
+        with member.session(credentials) as connection:
             stop_events(connection)
     log("scratch-cluster-ready", cluster=request.scratch, version=version)
     return ScratchTimes(request.scratch, requested, now(), version, request.servers)

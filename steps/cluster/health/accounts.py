@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.connection import Credentials
 from steps.cluster.health.finding import WARNING, Finding, first, unknown
 from steps.cluster.model.client import Kube
 from steps.cluster.state.operator.accounts import drop_statement, foreign_accounts, names_in_secrets
@@ -19,7 +19,7 @@ def check_accounts(kube: Kube, topology: Topology, credentials: Credentials, tim
         return ()
     try:
         own = names_in_secrets(kube, topology.cluster)
-        with session(primary.address, SERVER_PORT, credentials, what=primary.pod, timeout=timeout) as connection:
+        with primary.session(credentials, timeout=timeout) as connection:
             accounts = foreign_accounts(connection, own)
     except StepError as error:
         return [unknown("accounts", str(error))]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.connection import Credentials
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding, unknown
 from steps.cluster.health.secret_advice import (
     APPLICATION,
@@ -30,7 +30,7 @@ def check_logins(kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials
     if primary is None or primary.pod in snapshot.topology.unreachable:
         return []
     try:
-        with session(primary.address, SERVER_PORT, credentials, what=primary.pod, timeout=timeout) as connection:
+        with primary.session(credentials, timeout=timeout) as connection:
             logins = read_logins(kube, snapshot.cluster.name, connection)
     except StepError as error:
         return [unknown(_CHECK, str(error))]

@@ -51,7 +51,7 @@ def judge_members(facts: Facts) -> list[Finding]:
             )
         )
     else:
-        findings.append(Finding("primary", OK, topology.primary.pod or topology.primary.host))
+        findings.append(Finding("primary", OK, topology.primary.name))
     missing = topology.expected - topology.online
     if facts.stuck_alone:
         findings.append(
@@ -199,7 +199,7 @@ def judge_writers(facts: Facts) -> list[Finding]:
     topology = facts.topology
     if topology.primary is None:
         return []
-    primaries = {member.id for member in topology.members if member.role == "PRIMARY"}
+    primaries = {member.id for member in topology.primaries}
     unexpected = [pod for pod, view in sorted(topology.views.items()) if view.writable and view.own_id not in primaries]
     if not unexpected:
         return [Finding("writers", OK, "only the primary accepts writes")]

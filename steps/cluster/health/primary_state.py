@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Credentials, query
 from steps.cluster.health.config_drift import may_differ
 from steps.cluster.state.facts.read_servers import SETTINGS_SQL
 from steps.cluster.state.topology import Member, Topology
@@ -19,7 +19,7 @@ def primary_state_warnings(topology: Topology, credentials: Credentials) -> list
         return []
 
     def read(member: Member) -> tuple[dict[str, str], set[str]]:
-        with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=10) as connection:
+        with member.session(credentials, read_timeout=10) as connection:
             query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
             return dict(query(connection, SETTINGS_SQL)), {name for (name,) in query(connection, _HISTOGRAMS)}
 

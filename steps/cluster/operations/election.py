@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import Credentials, query
 from steps.cluster.state.topology import QUEUES_SQL, Member, Topology
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -46,7 +46,7 @@ def election_weights(topology: Topology, credentials: Credentials) -> dict[str, 
     for member in topology.members:
         if member.address:
             try:
-                with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
+                with member.session(credentials) as connection:
                     weights[member.pod] = int(query(connection, WEIGHT_SQL)[0][0])
             except StepError as error:
                 log("weight-read-failed", pod=member.pod, why=str(error))
@@ -66,7 +66,7 @@ def temporary_weights(topology: Topology, credentials: Credentials, weights: Map
 
 def _set_weight(member: Member, credentials: Credentials, weight: int) -> int:
     """Set a member's weight, and return the previous one."""
-    with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
+    with member.session(credentials) as connection:
         previous = int(query(connection, WEIGHT_SQL)[0][0])
         query(connection, "SET GLOBAL group_replication_member_weight = %s", [weight])
     return previous
@@ -81,5 +81,5 @@ def _restore_weight(member: Member, credentials: Credentials, weight: int) -> No
 
 def applier_queues(observer: Member, credentials: Credentials) -> dict[str, int]:
     """Return the length of each member's applier queue by member ID, as `observer` reports it."""
-    with session(observer.address, SERVER_PORT, credentials, what=observer.pod) as connection:
+    with observer.session(credentials) as connection:
         return {str(member_id): int(length or 0) for member_id, _, length in query(connection, QUEUES_SQL)}

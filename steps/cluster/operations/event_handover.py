@@ -112,7 +112,7 @@ def enable_events(kube: Kube, name: str, *, only_recorded: bool = True) -> list[
 
 def _in_writable_schemas(found: GroupEvents, events: Sequence[Event], credentials: Credentials) -> list[Event]:
     """Leave out the events that MySQL would refuse to enable with error 3989, and warn about them."""
-    with session(found.primary.address, SERVER_PORT, credentials, what=found.primary.pod) as connection:
+    with found.primary.session(credentials) as connection:
         read_only = {schema for (schema,) in query(connection, READ_ONLY_SCHEMAS)}
     if stopped := [event for event in events if event.schema in read_only]:
         cure = "Make it writable, then run repair-cluster."

@@ -62,7 +62,7 @@ def inherit_configuration(topology: Topology, pod: str, credentials: Credentials
 
 
 def _read(member: Member, credentials: Credentials) -> _Configuration:
-    with session(member.address, SERVER_PORT, credentials, what=member.pod) as server:
+    with member.session(credentials) as server:
         query(server, f"SET SESSION {NO_CLIENT_LIMITS}")
         plugins = query(server, "SELECT name, dl FROM mysql.plugin")
         components = query(server, "SELECT component_urn FROM mysql.component ORDER BY component_id")

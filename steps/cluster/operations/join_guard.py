@@ -70,7 +70,7 @@ class _Guard:
             self._credentials = credentials
         # In multi-primary mode, any primary will do.
         in_group = {pod for pod, view in topology.views.items() if view.has_quorum}
-        primary = next((each for each in topology.members if each.role == "PRIMARY" and each.pod in in_group), None)
+        primary = next((each for each in topology.primaries if each.pod in in_group), None)
         if primary is None:
             return
         with session(primary.address, SERVER_PORT, credentials, read_timeout=TIMEOUT_SECONDS) as connection:

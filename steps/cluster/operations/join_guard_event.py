@@ -6,7 +6,7 @@ binary logging. MySQL runs events only on a writable server, and starts them whe
 
 from __future__ import annotations
 
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Credentials, query
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.cluster.model.policy.declaration import JOIN_GUARD
@@ -72,12 +72,12 @@ def _can_tag(member: Member) -> bool:
 def _reconcile(member: Member, credentials: Credentials, *, is_wanted: bool) -> None:
     event = read_guard_event(member, credentials)
     if is_wanted and event.is_stalled:
-        with session(member.address, SERVER_PORT, credentials, what=member.pod) as server:
+        with member.session(credentials) as server:
             query(server, "SET GLOBAL event_scheduler = ON")
     is_done = event.is_current if is_wanted else not event.exists
     if is_done:
         return
-    with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=READ_ONLY_SECONDS) as server:
+    with member.session(credentials, read_timeout=READ_ONLY_SECONDS) as server:
         query(server, f"SET SESSION {NO_CLIENT_LIMITS}")
         query(
             server, "SET SESSION sql_log_bin = OFF, sql_mode = '', transaction_read_only = OFF, lock_wait_timeout = 2"

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, Credentials, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import RECEIVED_SQL, executed, wait_for_gtids
 from steps.cluster.health.named_locks import take_named_lock
@@ -119,7 +119,7 @@ def open_primary(kube: Kube, cluster: str) -> Iterator[Primary]:
     topology = read_topology(kube, cluster, credentials=credentials)
     if (member := topology.primary) is None:
         raise Temporary(f"{cluster} has no single primary: {topology.summary()}")
-    with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=120) as connection:
+    with member.session(credentials, read_timeout=120) as connection:
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}, lock_wait_timeout = {BLOCKING_SECONDS}")
         yield Primary(kube, topology, member, credentials, connection)
 

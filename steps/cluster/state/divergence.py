@@ -11,7 +11,7 @@ from typing import TypeVar
 
 from steps.clients.kube.api import Object
 from steps.clients.mysql.binlog.recent_commits import Commit, read_recent_commits
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.cluster.state import ledger as ledger_table
 from steps.cluster.state.topology import ONLINE, Member, Topology, server_addresses
@@ -78,7 +78,7 @@ def compare_members(topology: Topology, credentials: Credentials) -> MemberCompa
     }
 
     def read_state(member: Member) -> _State:
-        with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
+        with member.session(credentials) as connection:
             executed, group = query(connection, "SELECT @@global.gtid_executed, @@group_replication_group_name")[0]
             return _State(GtidSet.parse(executed), str(group).lower(), ledger_table.evidence(connection))
 

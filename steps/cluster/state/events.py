@@ -12,12 +12,10 @@ from dataclasses import dataclass
 
 from steps.clients.mysql.connection import (
     NO_CLIENT_LIMITS,
-    SERVER_PORT,
     Connection,
     Credentials,
     query,
     quoted,
-    session,
 )
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.join_guard import OTHER_EVENTS
@@ -107,7 +105,7 @@ def read_group_events(
     if not writers:
         raise Temporary(f"Cluster {topology.cluster} currently has no primary: {topology.summary()}")
     primary = topology.primary or writers[0]
-    with session(primary.address, SERVER_PORT, credentials, what=primary.pod, read_timeout=timeout) as connection:
+    with primary.session(credentials, read_timeout=timeout) as connection:
         events = read_events(connection)
         has_source = bool(events and query(connection, _HAS_SOURCE))
     statuses = {event.version: {event.status} for event in events}
@@ -158,7 +156,7 @@ def _read_member(member: Member, credentials: Credentials, timeout: float) -> li
     if not member.address or member.state == UNREACHABLE:
         return []
     try:
-        with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=timeout) as connection:
+        with member.session(credentials, read_timeout=timeout) as connection:
             return read_events(connection)
     except Temporary:
         return []

@@ -6,7 +6,7 @@ import hashlib
 import uuid
 from dataclasses import dataclass
 
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, NO_QUERY_LOGS, SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, NO_QUERY_LOGS, Credentials, query
 from steps.clients.mysql.tokens import Name
 from steps.cluster.state.topology import Member
 from steps.cluster.state.work_tables import SCHEMA
@@ -141,9 +141,7 @@ class GuardEvent:
 
 
 def read_guard_event(member: Member, credentials: Credentials, timeout: float = _TIMEOUT_SECONDS) -> GuardEvent:
-    with session(
-        member.address, SERVER_PORT, credentials, what=member.pod, timeout=timeout, read_timeout=timeout
-    ) as connection:
+    with member.session(credentials, timeout=timeout, read_timeout=timeout) as connection:
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}, {NO_QUERY_LOGS}")
         [state] = query(connection, _STATE)
     group, comment, exists, has_scheduler, lacks_thread, executed, guards_group, is_locked_out = state

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.cluster.model.client import Kube
 from steps.cluster.state.topology import read_topology
 from steps.core.errors import Temporary
@@ -24,7 +24,7 @@ def primary_session(kube: Kube, cluster: str, credentials: Credentials) -> Itera
     topology = read_topology(kube, cluster, credentials=credentials)
     if topology.primary is None:
         raise Temporary(f"Cluster {cluster} currently has no primary: {topology.summary()}")
-    with session(topology.primary.address, SERVER_PORT, credentials, what=topology.primary.pod) as connection:
+    with topology.primary.session(credentials) as connection:
         yield connection
 
 

@@ -9,7 +9,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
+from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import address_of, name_of
@@ -64,6 +66,19 @@ class Member:
     def is_online(self) -> bool:
         return self.state == ONLINE
 
+    @property
+    def is_primary(self) -> bool:
+        return self.role == "PRIMARY"
+
+    @property
+    def name(self) -> str:
+        """The name for messages."""
+        return self.pod or self.host
+
+    def session(self, credentials: Credentials, **options: Any) -> AbstractContextManager[Connection]:
+        """Connect to this server directly. `options` are those of `connect`."""
+        return session(self.address, SERVER_PORT, credentials, what=self.pod, **options)
+
 
 @dataclass(frozen=True)
 class View:
@@ -83,6 +98,11 @@ class View:
         """The members that belong to the group. Empty if the reporting server is not in a group."""
         counted = tuple(member for member in self.members if member.state in IN_GROUP)
         return counted if any(member.id == self.own_id for member in counted) else ()
+
+    @property
+    def is_own_primary(self) -> bool:
+        """Whether the reporting server considers itself a primary. The majority may disagree."""
+        return any(member.id == self.own_id and member.is_primary for member in self.group)
 
     @property
     def has_quorum(self) -> bool:
@@ -134,6 +154,20 @@ class Topology:
         return {member.pod for member in self.online_members}
 
     @property
+    def primary_pod(self) -> str:
+        """The pod of the single primary, or an empty string."""
+        return self.primary.pod if self.primary else ""
+
+    @property
+    def primaries(self) -> list[Member]:
+        """The members with the role PRIMARY, in any state and in either mode."""
+        return [member for member in self.members if member.is_primary]
+
+    @property
+    def is_multi_primary(self) -> bool:
+        return len(self.primaries) > 1
+
+    @property
     def secondaries(self) -> tuple[Member, ...]:
         """Members that are ONLINE and not the primary."""
         primary_id = self.primary.id if self.primary else ""
@@ -154,7 +188,7 @@ class Topology:
             return f"no majority view: {len(self.views)} of {self.expected} servers respond"
         states = sorted({member.state for member in self.members} - {ONLINE})
         others = [f"{sum(m.state == state for m in self.members)} {state}" for state in states]
-        leader = f"primary {self.primary.pod or self.primary.host}" if self.primary else "no primary"
+        leader = f"primary {self.primary.name}" if self.primary else "no primary"
         return ", ".join([f"{self.online}/{self.expected} ONLINE", *others, leader])
 
 
@@ -173,16 +207,7 @@ def locate_members(views: Mapping[str, View], addresses: Mapping[str, str]) -> d
             first = member.host.split(".")[0]
             matches = [name for name, ip in addresses.items() if member.host == ip or first == name]
             pod = matches[0] if len(matches) == 1 and matches[0] not in views else ""
-        return Member(
-            id=member.id,
-            host=member.host,
-            port=member.port,
-            state=member.state,
-            role=member.role,
-            version=member.version,
-            pod=pod,
-            address=addresses.get(pod, ""),
-        )
+        return replace(member, pod=pod, address=addresses.get(pod, ""))
 
     return {
         pod: View(view.own_id, tuple(with_pod(member) for member in view.members), view.writable)
@@ -246,7 +271,7 @@ def _elected(holders: list[View], size: int) -> str:
     """
     votes: dict[str, int] = {}
     for view in holders:
-        primaries = [member.id for member in view.group if member.role == "PRIMARY" and member.is_online]
+        primaries = [member.id for member in view.group if member.is_primary and member.is_online]
         if len(primaries) == 1:
             votes[primaries[0]] = votes.get(primaries[0], 0) + 1
     return next((candidate for candidate, count in votes.items() if 2 * count > size), "")

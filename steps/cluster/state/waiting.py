@@ -131,8 +131,7 @@ def missing_primary(topology: Topology) -> str:
     if topology.primary is not None:
         error = topology.unreachable.get(topology.primary.pod)
         return f"primary {topology.primary.pod} does not respond: {error}" if error else ""
-    is_multi_primary = sum(member.role == "PRIMARY" for member in topology.members) > 1
-    if is_multi_primary or not any(view.has_quorum for view in topology.views.values()):
+    if topology.is_multi_primary or not any(view.has_quorum for view in topology.views.values()):
         return ""
     return f"the group has no primary; {topology.summary()}"
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 import shlex
 from typing import Any
 
-from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.clients.mysql.connection import query
 from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, Proof, ServerProcess, Target, unresponsive_since
@@ -61,7 +61,7 @@ class Freeze(Fault):
         """Identify the mysqld process from its PID file."""
         primary = topology.primary
         assert primary is not None
-        with session(primary.address, SERVER_PORT, context.credentials, what=primary.pod) as connection:
+        with primary.session(context.credentials) as connection:
             pid_file = str(query(connection, "SELECT @@pid_file")[0][0])
         pid, started = _run(context, primary.pod, _IDENTIFY % shlex.quote(pid_file)).split()
         return ServerProcess(int(pid), int(started))

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import mysql.connector
 
-from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
@@ -196,7 +196,7 @@ def verify(kube: Kube, record: ClientHistory, *, keep_ledger: bool = False) -> V
     for copy in copies:
         log("member-read", pod=copy.pod, rows=copy.rows, caught_up=copy.caught_up, note=copy.note)
     if keep_ledger:
-        with session(topology.primary.address, SERVER_PORT, credentials, what=topology.primary.pod) as primary:
+        with topology.primary.session(credentials) as primary:
             rows.keep(primary, record.run)
     return replace(compare(record, copies, ids_by_pod, topology.expected), diverged=diverged)
 
@@ -244,7 +244,7 @@ def _read_and_keep_evidence(
     copies, ids_again = _read_members(topology, credentials, run, seconds)
     diverged = [write for write in _disagreements(ids_again) if (write.client, write.sequence) in suspects]
     if diverged:
-        with session(topology.primary.address, SERVER_PORT, credentials, what=topology.primary.pod) as primary:
+        with topology.primary.session(credentials) as primary:
             rows.keep_as_evidence(primary, run)
         pods = sorted({pod for write in diverged for pod in write.missing_on})
         log("ledger-diverged", cluster=topology.cluster, run=run, rows=len(diverged), missing_on=pods)
@@ -255,7 +255,7 @@ def _read_members(
     topology: Topology, credentials: Credentials, run: str, seconds: int
 ) -> tuple[list[LedgerCopy], dict[str, set[tuple[int, int]]]]:
     assert topology.primary is not None
-    with session(topology.primary.address, SERVER_PORT, credentials, what=topology.primary.pod) as primary:
+    with topology.primary.session(credentials) as primary:
         executed = str(query(primary, "SELECT @@global.gtid_executed")[0][0])
     read = map_in_threads(lambda member: _read(member, topology, credentials, executed, run, seconds), topology.members)
     return [copy for copy, _ in read], {copy.pod: ids for copy, ids in read if ids is not None}
@@ -281,7 +281,7 @@ def _read(
     started = time.monotonic()
     try:
         limit = catch_up_seconds + 30
-        with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=limit) as connection:
+        with member.session(credentials, read_timeout=limit) as connection:
             has_caught_up = wait_for_gtids(connection, executed, catch_up_seconds)
             seconds = round(time.monotonic() - started, 3)
             if not has_caught_up:

@@ -172,7 +172,7 @@ def read_session_causes(
     refusals = [finding for pod, found in shortages.items() if pod in survey.servers for finding in found]
     primary_has_room = any(each.load.is_primary and not _critical(shortages[each.pod]) for each in members)
     refusals += check_routers(kube, snapshot.routers, credentials, members if primary_has_room else [], cures)
-    primaries = {each.pod for each in topology.members if each.role == "PRIMARY"}
+    primaries = {each.pod for each in topology.primaries}
     unread = [_unread(each) for each in members if each.pod in primaries and not each.is_complete]
     return SessionCauses(
         members=members,

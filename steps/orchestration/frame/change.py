@@ -44,6 +44,7 @@ from steps.cluster.operations.standby_fence import changing_standby
 from steps.cluster.operations.switching.pending import wait_for_group_action
 from steps.cluster.operations.switching.review import review_switch
 from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.group import Group
 from steps.cluster.state.lost_quorum import make_way_for_repair
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.advice import Advice, offer_only
@@ -243,6 +244,10 @@ class Change(ABC, Generic[Options, Outputs, Found]):
     def switch_rules(self) -> SwitchRules | None:
         """Return the rules that the run's parameters set for a switch, if the runbook has such parameters."""
         return None
+
+    @property
+    def _live_group(self) -> Group:
+        return Group(kube=self.kube, cluster=self.cluster, credentials=self.credentials)
 
     @property
     def _history_store(self) -> HistoryStore:

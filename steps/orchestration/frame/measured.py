@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.operations.switching.rules import LONG_PAUSE_SECONDS
 from steps.cluster.state.primary import primary_session
-from steps.cluster.state.topology import read_topology
 from steps.core.errors import StepError, Temporary, VerdictFail
 from steps.core.text import counted
 from steps.core.threads import start_daemon
@@ -162,10 +161,9 @@ class MeasuredChange(Change[Options, Outputs, Found], MeasuredRun):
     def current_primary(self) -> str:
         """Return the primary's pod for the outputs, or an empty string if it cannot be determined."""
         try:
-            primary = read_topology(self.kube, self.cluster, credentials=self.credentials).primary
+            return self._live_group.topology().primary_pod
         except StepError:
             return ""
-        return primary.pod if primary else ""
 
     def _delete_test_rows(self) -> None:
         """Delete the rows that the clients of an interrupted attempt have written."""

@@ -86,9 +86,9 @@ def _unread_primary(inspection: Inspection) -> list[Finding]:
     impact = "its checks did not run, so the cluster may have problems that are not listed"
     action = "check the load of that server and the network to it, then run check-cluster again"
     return [
-        Finding("servers", WARNING, f"the primary {member.pod or member.host} could not be read", impact, action)
+        Finding("servers", WARNING, f"the primary {member.name} could not be read", impact, action)
         for member in facts.topology.members
-        if member.role == "PRIMARY" and (member.pod not in read or facts.keyless is None)
+        if member.is_primary and (member.pod not in read or facts.keyless is None)
     ]
 
 

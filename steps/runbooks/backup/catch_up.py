@@ -11,7 +11,7 @@ from steps.backups.binlogs.first_commit import first_commit
 from steps.backups.binlogs.members import read_logs
 from steps.backups.dump_format.freshness import Freshness
 from steps.backups.dumping.snapshot import ServerBusy
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import Credentials, query
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import ANSWER_SECONDS, executed
 from steps.cluster.state.activity.model import Owner
@@ -132,7 +132,7 @@ class CatchUp:
     def _has_queued_commits(self, member: Member) -> bool:
         if member.pod not in self._blocked:
             return False
-        with session(member.address, SERVER_PORT, self._credentials, what=member.pod) as connection:
+        with member.session(self._credentials) as connection:
             return bool(query(connection, _QUEUED_COMMITS))
 
     def _watch(self, members: Sequence[Member]) -> Iterator[tuple[float, dict[Member, int]]]:
@@ -150,9 +150,7 @@ class CatchUp:
                 is_logged = True
 
     def _executed(self, member: Member) -> GtidSet:
-        with session(
-            member.address, SERVER_PORT, self._credentials, what=member.pod, read_timeout=ANSWER_SECONDS
-        ) as connection:
+        with member.session(self._credentials, read_timeout=ANSWER_SECONDS) as connection:
             return executed(connection)
 
     def _record_cause(self, member: Member) -> None:

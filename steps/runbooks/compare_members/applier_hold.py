@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, close, query, session
+from steps.clients.mysql.connection import Connection, Credentials, close, query
 from steps.clients.mysql.gtid import Gtid
 from steps.cluster.state.topology import Member
 
@@ -44,8 +44,6 @@ class ApplierHold:
 @contextmanager
 def applier_hold(member: Member, credentials: Credentials) -> Iterator[ApplierHold]:
     """Yield a hold that is not active yet, and release it at the end of the block."""
-    with session(
-        member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=IDLE_TIMEOUT_SECONDS
-    ) as connection:
+    with member.session(credentials, read_timeout=IDLE_TIMEOUT_SECONDS) as connection:
         query(connection, f"SET SESSION wait_timeout = {IDLE_TIMEOUT_SECONDS}")
         yield ApplierHold(connection)

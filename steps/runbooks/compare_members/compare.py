@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from steps.backups.dump_format.server_schema import Selection
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Credentials, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.state.topology import Member, Topology, executed_gtids
@@ -46,7 +46,7 @@ def online_members(topology: Topology) -> tuple[list[Member], dict[str, str]]:
 def _lacking(member: Member, other: Member, credentials: Credentials, seconds: float) -> GtidSet:
     """Return the current transactions of `other` that `member` still lacks after `seconds`."""
     wanted = executed_gtids(other.address, other.pod, credentials, timeout=5)
-    with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=seconds + 10) as connection:
+    with member.session(credentials, read_timeout=seconds + 10) as connection:
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
         wait_for_gtids(connection, wanted, seconds)
         return GtidSet.parse(wanted) - GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0])

@@ -13,7 +13,7 @@ import click
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.status.divergence import diverged_findings
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import Credentials, query
 from steps.clients.mysql.name_pattern import PATTERNS, NamePattern, quote_if_needed, split_patterns, suggestion
 from steps.cluster.model import client
 from steps.cluster.model import options as shared
@@ -144,7 +144,7 @@ def _selected_tables(members: list[Member], credentials: Credentials, selection:
     """
     known: dict[Table, int] = {}
     for member in members:
-        with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=900) as connection:
+        with member.session(credentials, read_timeout=900) as connection:
             query(connection, SESSION_SQL)
             known = list_tables(connection, Selection(), "table_rows") | known
     tables = {table: rows for table, rows in sorted(known.items()) if selection.table(*table)}

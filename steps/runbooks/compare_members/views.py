@@ -28,7 +28,7 @@ from steps.backups.dumping.snapshot import (
     lock_instance,
 )
 from steps.backups.dumping.watchdog import mark_sessions, read_waiters, watch_snapshot
-from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session, translate_error
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, translate_error
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.state.topology import Member
@@ -159,9 +159,7 @@ def open_views(members: Sequence[Member], credentials: Credentials) -> Iterator[
 
 @contextmanager
 def _connect(member: Member, credentials: Credentials) -> Iterator[Connection]:
-    with session(
-        member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=READ_TIMEOUT_SECONDS
-    ) as connection:
+    with member.session(credentials, read_timeout=READ_TIMEOUT_SECONDS) as connection:
         query(
             connection,
             f"{SESSION_SQL}, transaction_isolation = 'REPEATABLE-READ', wait_timeout = {IDLE_TIMEOUT_SECONDS}",

@@ -23,7 +23,6 @@ from steps.cluster.model.move_record import Move, Phase, last_move, update
 from steps.cluster.model.policy.approval import ApprovalOutputs
 from steps.cluster.state.move_channel import read_status
 from steps.cluster.state.replication_wait import wait_until_applied
-from steps.cluster.state.topology import read_topology
 from steps.core.advice import Risk, check_cluster, offer
 from steps.core.blocker import Blocker
 from steps.core.declare import option_field, parameter, step
@@ -355,7 +354,7 @@ class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
             if with_lock(target, move.unlock, locked=True) or read_status(target).receiver:
                 raise StepError(f"{self.cluster} still has a locked account or the channel.")
             gtids = str(executed(target))
-        topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+        topology = self._live_group.topology()
         wait_until_applied(topology, self.credentials, gtids)
 
     def outputs(self, summary: str, found: _Found | None) -> CutOverOutputs:

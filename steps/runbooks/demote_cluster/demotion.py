@@ -99,7 +99,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
 
     def _group_refusal(self) -> str:
         topology, cluster_set = self.snapshot.topology, self.snapshot.cluster_set
-        if sum(member.role == "PRIMARY" for member in topology.members) > 1:
+        if topology.is_multi_primary:
             return "the fence holds only in single-primary mode: run set-topology"
         if not topology.is_whole:
             return f"a member that is not ONLINE would miss the fence ({topology.summary()}): repair the cluster first"

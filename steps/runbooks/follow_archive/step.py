@@ -9,7 +9,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import NOT_COMPLETED, arguments_of, is_over, template_of
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.time_limits import short_time_limits
@@ -83,7 +83,7 @@ class _ChannelCleaner:
     def __call__(self, topology: Topology, credentials: Credentials) -> None:
         release_servers(self._kube, topology, credentials)
         for member in (each for each in topology.secondaries if each.id not in self._cleaned):
-            with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
+            with member.session(credentials) as connection:
                 remove_channel(connection)
         self._cleaned = {each.id for each in topology.secondaries}
 

@@ -143,7 +143,7 @@ class Evidence:
     def primaries(self) -> list[str]:
         """The primaries that are ONLINE. There are several only in multi-primary mode."""
         online = self.online
-        return [member.pod for member in self.topology.members if member.role == "PRIMARY" and member.pod in online]
+        return [member.pod for member in self.topology.primaries if member.pod in online]
 
     def after(self, first: Evidence) -> Evidence:
         """Merge this evidence with an earlier collection, `first`, to keep objects and logs that have disappeared."""

@@ -43,7 +43,7 @@ def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds
         views, silent = read_views(server_addresses(pods), credentials, timeout=QUERY_SECONDS)
         staying = {name_of(pod) for pod in pods if not is_terminating(pod)}
         return any(
-            member.role == "PRIMARY" and member.pod in staying and member.pod in views and views[member.pod].writable
+            member.is_primary and member.pod in staying and member.pod in views and views[member.pod].writable
             for member in majority_topology(cluster, len(pods), views, silent).members
         )
 

@@ -143,7 +143,7 @@ def _members(evidence: Evidence) -> list[dict[str, Any]]:
                 ),
                 "state": member.state if member else "not verified" if name in evidence.unverified else "no response",
                 "writable": bool(member and member.view.writable),
-                "view": [f"{each.pod or each.host or name} {each.state} {each.role}".strip() for each in seen],
+                "view": [f"{each.name or name} {each.state} {each.role}".strip() for each in seen],
                 "gtid_executed": member.executed if member else None,
                 "gtid_received": member.received if member else None,
                 "lacks": len(everything - executed[name]) if member else None,

@@ -28,7 +28,7 @@ from steps.cluster.state.facts.read_volumes import read_volumes
 from steps.cluster.state.move_channel import CHANNEL, read_status
 from steps.cluster.state.replication_wait import wait_until_applied
 from steps.cluster.state.restores.recovery import remove_channel
-from steps.cluster.state.topology import read_topology, server_addresses
+from steps.cluster.state.topology import server_addresses
 from steps.core.advice import Advice, Risk, offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError
@@ -147,7 +147,7 @@ class _MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
             events = [f"{event.schema}.{event.name}" for event in read_events(target) if event.status != "ENABLED"]
         if bool(status.receiver) != (self.verdict == "following"):
             raise StepError(f"{self.cluster} {status}, which was not planned.")
-        topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+        topology = self._live_group.topology()
         wait_until_applied(topology, self.credentials, str(gtids))
         if events:
             self.result += f"\nDisabled events: {join_names(events)}."
@@ -360,7 +360,7 @@ class _Follow(_MoveChange):
         self.result = "\n".join([self.result, *accounts.describe()])
 
     def _follow(self, move: Move, source: SourceServer) -> None:
-        clear_members(self.kube, move, read_topology(self.kube, self.cluster, credentials=self.credentials))
+        clear_members(self.kube, move, self._live_group.topology())
         with open_channel(self.primary, move) as channel:
             while True:
                 if not channel.status().is_running:

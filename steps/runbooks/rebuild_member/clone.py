@@ -90,11 +90,11 @@ class Clone:
         log("member-clone-started", pod=self.pod, donor=donor.pod)
         try:
             for member in unsound:
-                with session(member.address, SERVER_PORT, login, what=member.pod, read_timeout=180) as connection:
+                with member.session(login, read_timeout=180) as connection:
                     query(connection, "STOP GROUP_REPLICATION")
             with session(address, SERVER_PORT, login, what=self.pod, read_timeout=None) as connection:
                 view = query_view(connection)
-                if any(member.id == view.own_id and member.role == "PRIMARY" for member in view.group):
+                if view.is_own_primary:
                     raise StepError(f"{self.pod} has become the primary.")
                 # The donor's scheduled events and replication channels must not write after the restart.
                 query(connection, "SET PERSIST_ONLY super_read_only = ON, PERSIST_ONLY skip_replica_start = ON")
@@ -114,5 +114,5 @@ class Clone:
 
 def _persists_read_only(member: Member, login: Credentials) -> bool:
     """Return whether a member has `super_read_only` persisted, as it does if MySQL Shell has configured it."""
-    with session(member.address, SERVER_PORT, login, what=member.pod) as connection:
+    with member.session(login) as connection:
         return bool(query(connection, _READ_ONLY_SQL))

@@ -61,7 +61,7 @@ class Facts:
     @property
     def donor(self) -> str:
         """The pod to clone. Only the primary is known to have the unlogged rows that clients see."""
-        return self.topology.primary.pod if self.topology.primary else ""
+        return self.topology.primary_pod
 
     @property
     def unsound(self) -> list[str]:
@@ -190,7 +190,7 @@ def describe_plan(facts: Facts, *, dry_run: bool) -> str:
 def preparation(facts: Facts) -> list[Advice]:
     """Advise the run that must precede a refused rebuild. The diagnosis gives the advice for a broken cluster."""
     topology, pod, cluster = facts.topology, facts.pod, facts.topology.cluster
-    if sum(member.role == "PRIMARY" for member in topology.members) > 1:
+    if topology.is_multi_primary:
         reason = f"{pod} can be rebuilt only in single-primary mode."
         return [submit("set-topology", reason, Risk.DOWNTIME, cluster=cluster, mode="single-primary")]
     if topology.is_whole and topology.expected == 2:
@@ -204,7 +204,7 @@ def _role_refusal(facts: Facts) -> str:
     topology, pod = facts.topology, facts.pod
     if topology.expected == 1:
         return f"{topology.cluster} has only one server, so there is no member to copy from: restore a backup instead"
-    if sum(member.role == "PRIMARY" for member in topology.members) > 1:
+    if topology.is_multi_primary:
         return "the group is in multi-primary mode"
     if topology.primary is None or topology.primary.pod not in topology.views:
         return (
@@ -214,7 +214,7 @@ def _role_refusal(facts: Facts) -> str:
     if topology.primary.pod == pod:
         return f"{pod} is the primary"
     view = topology.views.get(pod)
-    if view and view.writable and any(member.id == view.own_id and member.role == "PRIMARY" for member in view.group):
+    if view and view.writable and view.is_own_primary:
         return f"{pod} considers itself a primary, and clients may be writing to it: run check-cluster"
     return ""
 
@@ -224,7 +224,7 @@ def _quorum_refusals(facts: Facts, accepted: Collection[str] = ()) -> list[str]:
     majority = topology.expected // 2 + 1
     unstable = [member for member in topology.members if member.pod != pod and member.pod not in remaining]
     if unstable:
-        states = ", ".join(f"{member.pod or member.host} {_instability(member, facts)}" for member in unstable)
+        states = ", ".join(f"{member.name} {_instability(member, facts)}" for member in unstable)
         return [f"the quorum would be at risk, because {states}: wait until it is ONLINE or has left the group"]
     if topology.member_in_pod(pod) is not None:
         if len(remaining) >= majority:

@@ -89,7 +89,7 @@ def wait_for_member(
         if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, credentials):
             return missing
         primary, member = _primary_and_member(snapshot.topology, pod)
-        with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
+        with primary.session(credentials) as connection:
             stale = stale_rows(query(connection, INSTANCES_SQL), member, old_uuid)
         return f"the cluster metadata still lists the old server of {pod} ({', '.join(stale)})" if stale else ""
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from steps.clients.kube.pods import is_terminating, name_of
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import held_gtids
 from steps.cluster.locks.hold import lock_refusals
@@ -91,7 +91,7 @@ def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Fact
 
 def missing_on(primary: Member, gtids: GtidSet, credentials: Credentials) -> GtidSet:
     """Return the transactions in `gtids` that the primary still lacks after a short wait for in-flight commits."""
-    with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
+    with primary.session(credentials) as connection:
         return GtidSet.parse(beyond_primary(connection, str(gtids)))
 
 

@@ -24,7 +24,6 @@ from steps.cluster.operations.repair.state import Survey
 from steps.cluster.operations.repair.survey import Surveyor
 from steps.cluster.state.events import read_group_events, recorded_events
 from steps.cluster.state.login import Login, find_login
-from steps.cluster.state.topology import read_topology
 from steps.core.advice import Advice, offer_only
 from steps.core.declare import StepOption, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
@@ -221,7 +220,7 @@ class _RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
     def _planned_events(self, repairs: Repairs) -> str:
         if repairs.is_running:
             with suppress(StepError):
-                topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+                topology = self._live_group.topology()
                 stopped = read_group_events(topology, self.credentials, recorded_events(self.resource)).stopped
                 return f"Enable these scheduled events: {join_names(list(map(str, stopped)))}." if stopped else ""
         return "If the primary changes, the scheduled events that ran before are enabled on it."

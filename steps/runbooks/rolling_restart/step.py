@@ -127,7 +127,7 @@ class _RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutput
             scope=restarts.scope(),
             state={"began": began, "method": options.method, "servers": original},
             seconds=600 + sum(restarts.seconds.values()),
-            switches=any(each.role == "PRIMARY" and each.pod in pending for each in self.snapshot.topology.members),
+            switches=any(each.pod in pending for each in self.snapshot.topology.primaries),
         )
 
     def apply(self, found: _Found) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import held_gtids
 from steps.cluster.state.divergence import compare_members
@@ -64,7 +64,7 @@ def check(
             continue
         # A server's binary log can be compared even if the server has left the group.
         members.setdefault(pod, replace(primary, id=topology.views[pod].own_id, pod=pod, address=addresses[pod]))
-        with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
+        with primary.session(credentials) as connection:
             errant = "" if pod == primary.pod else beyond_primary(connection, str(result.held[pod]))
         if errant:
             result.refusals.append(

@@ -31,7 +31,7 @@ from steps.cluster.operations.switching.candidates import ranked_pods, unready_m
 from steps.cluster.operations.switching.pending import pending_action
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.topology import Member, Topology
-from steps.cluster.state.waiting import ClusterSnapshot, read_cluster, read_settled_cluster, wait_until
+from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster, wait_until
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
@@ -179,13 +179,13 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     def outputs(self, summary: str, found: _Found | None) -> ScaleClusterOutputs:
         assert found is not None
         before = self.snapshot
-        after = before if summary else read_cluster(self.kube, self.cluster, self.credentials)
+        after = before if summary else self._live_group.snapshot()
         return ScaleClusterOutputs(
             servers_before=before.cluster.server_count,
             servers_after=after.cluster.server_count,
             routers_before=before.cluster.router_count,
             routers_after=after.cluster.router_count,
-            primary=after.topology.primary.pod if after.topology.primary else "",
+            primary=after.topology.primary_pod,
             plan=summary or describe(found.scaling, dry_run=False),
             git_change=found.git_change,
         )
@@ -238,7 +238,7 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
         return unready_refusals(unready) if len(unready) == len(successors) else []
 
     def _move_primary(self, pod: str) -> None:
-        current = self._current_size(read_cluster(self.kube, self.cluster, self.credentials), self.options.servers)
+        current = self._current_size(self._live_group.snapshot(), self.options.servers)
         others = ranked_pods(self._successors(current), current.weights, current.queued)
         rules = self.switch_rules()
         seconds = min(rules.wait_seconds, self.options.timeout_seconds)

@@ -128,9 +128,7 @@ class _SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
             state=saved.values(),
             seconds=lock_lifetime(len(plan.restarts)),
             waits_for_move=bool(plan.restarts),
-            switches=any(
-                each.role == "PRIMARY" and each.pod in plan.restarts for each in self.snapshot.topology.members
-            ),
+            switches=any(each.pod in plan.restarts for each in self.snapshot.topology.primaries),
         )
 
     def apply(self, found: _Found) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.clients.mysql.option_file import merge_settings, rounded, same_value, settings_of
 from steps.cluster.model.config.stored import StoredConfig
 from steps.cluster.model.spec.amounts import MIB
@@ -53,8 +53,8 @@ def resize_members(
     """
     members = [each for each in topology.members if each.pod in pools and each.pod in topology.views]
     resized = []
-    for member in sorted(members, key=lambda each: each.role == "PRIMARY"):
-        with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
+    for member in sorted(members, key=lambda each: each.is_primary):
+        with member.session(credentials) as connection:
             _wait_for_resize(connection, member.pod, check)  # An interrupted attempt may have started one.
             settings = dict(query(connection, "SHOW GLOBAL VARIABLES LIKE 'innodb\\_buffer\\_pool\\_%'"))
             current, size = int(settings[POOL]), rounded(POOL, pools[member.pod].size, settings)
@@ -69,7 +69,7 @@ def resize_members(
             resized.append((member, size <= current or not shrink_only))
     for member, has_size in resized:
         check()
-        with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
+        with member.session(credentials) as connection:
             # A pool that grows later keeps its current size across the restart, whatever was persisted before.
             persisted = pools[member.pod].persisted if has_size else query(connection, f"SELECT @@{POOL}")[0][0]
             if persisted is None:

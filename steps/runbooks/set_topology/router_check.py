@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from steps.clients.kube.pods import address_of, is_ready, name_of
-from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, query, session
 from steps.cluster.model.client import Kube
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError, TimedOut
@@ -36,13 +36,13 @@ def write_through(
         TimedOut: A Router did not accept a write, or a member did not receive it.
     """
     routers = [pod for pod in kube.routers(cluster) if is_ready(pod)]
-    primaries = [peer for peer in topology.online_members if peer.role == "PRIMARY" and peer.address]
+    primaries = [peer for peer in topology.online_members if peer.is_primary and peer.address]
     if not routers or not primaries:
         return {}
     deadline = now() + seconds
     writers = {}
     first = primaries[0]
-    with session(first.address, SERVER_PORT, credentials, what=first.pod) as connection:
+    with first.session(credentials) as connection:
         # Clear the rows of an earlier attempt by dropping the table.
         # DELETE would be unsafe, because it stops the replication applier on a member that lacks one of the rows.
         query(connection, f"DROP TABLE IF EXISTS {TABLE}")
@@ -87,7 +87,7 @@ def _write(address: str, credentials: Credentials, row: str, pods: dict[str, str
 
 
 def _wait_for_rows(member: Member, credentials: Credentials, rows: int, deadline: float) -> None:
-    with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
+    with member.session(credentials) as connection:
         for _ in poll_until(deadline, interval=LOOK_SECONDS):
             count = int(query(connection, f"SELECT COUNT(*) FROM {TABLE}")[0][0])
             if count >= rows:

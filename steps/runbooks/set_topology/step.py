@@ -31,7 +31,7 @@ from steps.cluster.operations.switching import rules as switching
 from steps.cluster.operations.switching.candidates import unready_members, unready_refusals
 from steps.cluster.operations.switching.pending import wait_for_group_action
 from steps.cluster.operations.switching.rules import SwitchRules
-from steps.cluster.state.topology import Topology, read_topology
+from steps.cluster.state.topology import Topology
 from steps.cluster.state.waiting import ClusterSnapshot, read_cluster, read_settled_cluster
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError
@@ -202,7 +202,7 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         self.mode = found.target
 
     def verify(self, found: _Found) -> None:
-        topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+        topology = self._live_group.topology()
         seconds = self.options.timeout_seconds
         writers = write_through(self.kube, self.cluster, topology, self.credentials, self.workflow, seconds)
         lines = [f"a write through {router} was accepted by {pod}" for router, pod in sorted(writers.items())]
@@ -224,12 +224,12 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         if summary:
             topology, mode = found.topology, found.group.mode
         else:
-            topology, mode = read_topology(self.kube, self.cluster, credentials=self.credentials), self.mode
+            topology, mode = self._live_group.topology(), self.mode
         online = topology.online_members
         expires = self.record.expires if self.record and self.mode else ""
         return SetTopologyOutputs(
             mode=mode.value if mode else "",
-            primaries=",".join(member.pod or member.host for member in online if member.role == "PRIMARY"),
+            primaries=",".join(member.name for member in online if member.is_primary),
             goes_back=bool(expires),
             wait=f"{found.lifetime_seconds if expires else 0}s",
             expires=expires,

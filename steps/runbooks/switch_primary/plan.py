@@ -38,7 +38,7 @@ class Candidate:
     @property
     def pod(self) -> str:
         """Name of the member's pod, or its host name if no pod matches."""
-        return self.member.pod or self.member.host
+        return self.member.name
 
     def __str__(self) -> str:
         description = f"weight {'unknown' if self.weight is None else self.weight}, applier queue {self.queue}"
@@ -70,7 +70,7 @@ class Choice:
 
 def group_refusals(topology: Topology) -> list[str]:
     """Return the reason why the group cannot switch its primary now, if there is one."""
-    primaries = [member.pod or member.host for member in topology.members if member.role == "PRIMARY"]
+    primaries = [member.name for member in topology.primaries]
     majority = topology.expected // 2 + 1
     if len(primaries) > 1:
         return [
@@ -134,7 +134,7 @@ def _requested_candidate(topology: Topology, candidates: Sequence[Candidate], to
             f"the primary. Group status: {topology.summary()}. Run check-cluster, or specify a different member."
         )
     if chosen is None:
-        members = ", ".join(f"{member.pod or member.host} ({member.state})" for member in topology.members)
+        members = ", ".join(f"{member.name} ({member.state})" for member in topology.members)
         raise BadParameters(f"No member of {topology.cluster} runs in pod {to!r}. The members are: {members}.")
     if not chosen.member.is_online:
         online = ", ".join(candidate.pod for candidate in candidates if candidate.member.is_online)

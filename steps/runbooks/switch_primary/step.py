@@ -21,7 +21,7 @@ from steps.cluster.operations.switching import rules as switching
 from steps.cluster.operations.switching.candidates import ranked_pods, unready_members, unready_refusals
 from steps.cluster.operations.switching.routers import wait_for_routers
 from steps.cluster.operations.switching.rules import SwitchRules
-from steps.cluster.state.topology import Member, read_topology
+from steps.cluster.state.topology import Member
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
@@ -121,7 +121,7 @@ class _SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, 
             )
         topology = self.snapshot.topology
         saved = self.interrupted.previous_state if self.interrupted else {}
-        old_primary: str = saved.get("from") or (topology.primary.pod if topology.primary else "")
+        old_primary: str = saved.get("from") or topology.primary_pod
         found = _Found(old_primary=old_primary)
         on_node, warnings = self._pods_on_node()
         if options.off_node and not saved and topology.primary and old_primary not in on_node:
@@ -210,7 +210,7 @@ class _SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, 
         if self.writes:
             self.writes.reach(new.id, self.options.timeout_seconds)
         router_seconds = time.monotonic() - self.started
-        topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+        topology = self._live_group.topology()
         if topology.primary is None or topology.primary.id != new.id:
             raise StepError(
                 f"{new.pod} became the primary of {self.cluster}, but a failover followed the switch: "

@@ -149,7 +149,7 @@ def preflight(
         versions=versions,
         images=images,
         order=tuple(order),
-        primary=snapshot.topology.primary.pod if snapshot.topology.primary else "",
+        primary=snapshot.topology.primary_pod,
         routers=snapshot.cluster.router_count,
         routers_behind=tuple(f"{pod} {tag}" for pod, tag in routers.items() if tag != str(request.version)),
         old=previous_version,

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import Credentials, query
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator.images import ROUTER_CONTAINER, pause_updates, unrecoverable, updates_paused
 from steps.cluster.model.operator.names import router_deployment
@@ -134,7 +134,7 @@ class RollingUpgrade:
         assert primary is not None  # `verify` has already checked that there is a primary.
         addresses = {str(pod["status"].get("podIP")): name_of(pod) for pod in snapshot.routers}
         try:
-            with session(primary.address, SERVER_PORT, self.credentials, what=primary.pod) as connection:
+            with primary.session(self.credentials) as connection:
                 rows = query(connection, ROUTER_VERSIONS_SQL)
         except StepError as error:
             log("router-read-failed", why=str(error))

@@ -32,7 +32,7 @@ from steps.cluster.operations.restarts.restart_plan import SPARED, RestartOption
 from steps.cluster.operations.switching import rules as switching
 from steps.cluster.operations.switching.review import SwitchReview, review_switch
 from steps.cluster.operations.switching.rules import SwitchRules
-from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
+from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import Advice, Risk, offer_only
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import Refused, StepError
@@ -283,7 +283,7 @@ class _UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutput
         old, target = str(found.state.get("version")), str(found.target)
         versions = []
         with suppress(StepError):  # Still return the other outputs if the versions cannot be read.
-            topology = read_cluster(self.kube, self.cluster, self.credentials).topology
+            topology = self._live_group.snapshot().topology
             versions = sorted({str(version) for version in server_versions(topology, self.credentials).values()})
         lines = [f"{self.cluster}: {old} -> {', '.join(versions) or '?'}"]
         if not self.verified:

@@ -11,7 +11,7 @@ from steps.backups.comparison.inventory import Inventory, ObjectName, TableVersi
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dumping.snapshot import ServerBusy, take_snapshot
 from steps.backups.dumping.source_member import choose_source
-from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.state.topology import QUEUES_SQL, Member, majority_topology, read_views
@@ -63,7 +63,7 @@ def choose_server(cluster: str, addresses: Mapping[str, str], credentials: Crede
             f"{cluster} has no ONLINE secondary ({topology.summary()}). Run check-cluster, or set "
             "compare-server=primary."
         )
-    with session(online[0].address, SERVER_PORT, credentials, what=online[0].pod) as connection:
+    with online[0].session(credentials) as connection:
         queues = {str(row[0]): int(row[1] or 0) + int(row[2] or 0) for row in query(connection, QUEUES_SQL)}
     return choose_source(topology, queues, wanted)
 
@@ -78,7 +78,7 @@ def wait_until_applied(server: Member, credentials: Credentials, group: str, arc
         StepError: The server is not in `group`, or does not catch up in time.
     """
     timeout = CATCH_UP_SECONDS + 30
-    with session(server.address, SERVER_PORT, credentials, what=server.pod, read_timeout=timeout) as connection:
+    with server.session(credentials, read_timeout=timeout) as connection:
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
         if query(connection, "SELECT @@group_replication_group_name")[0][0] != group:
             raise StepError(f"{server.pod} is not in the group that this backup was taken from. Verify a newer backup.")
@@ -132,7 +132,7 @@ def read_source(
             checksums = checksum_snapshot(snapshot.readers, tables, limiter, rows)
     except ServerBusy as error:
         raise Temporary(f"{error.reason}. Run the verification again when the server is less busy.") from error
-    with session(server.address, SERVER_PORT, credentials, what=server.pod, read_timeout=900) as connection:
+    with server.session(credentials, read_timeout=900) as connection:
         current = read_versions(connection, names)
     return SourceSnapshot(
         gtids=GtidSet.parse(snapshot.gtid_executed),

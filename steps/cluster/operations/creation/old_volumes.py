@@ -268,7 +268,7 @@ class OldVolumes:
 
 def _stop_group(members: Sequence[OldServer], snapshot: ClusterSnapshot) -> str:
     """Stop a group that was started without the operator. The primary is last, so that no other member takes writes."""
-    primary = snapshot.topology.primary.pod if snapshot.topology.primary else ""
+    primary = snapshot.topology.primary_pod
     for server in sorted(members, key=lambda server: server.pod == primary):
         server.run("STOP GROUP_REPLICATION")
     return "stopping the group of the earlier cluster, which the operator cannot manage"

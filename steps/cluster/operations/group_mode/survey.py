@@ -58,7 +58,7 @@ def inspect_group(topology: Topology, credentials: Credentials) -> GroupInventor
     tables: tuple[list[str], list[str], list[str]] | None = None
     online = topology.online_members
     for member in sorted(online, key=lambda peer: peer.role != "PRIMARY"):
-        pod = member.pod or member.host
+        pod = member.name
         if not member.address:
             silent[pod] = "it matches no pod of the cluster"
             continue

@@ -238,7 +238,7 @@ def _settings(topology: Topology, credentials: Credentials, mode: Mode) -> str:
     for member in topology.members:
         if member.is_online and member.address:
             try:
-                with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
+                with member.session(credentials) as connection:
                     single = bool(query(connection, SINGLE_SQL)[0][0])
             except StepError as error:
                 return f"{member.pod} does not respond: {error}"
@@ -249,7 +249,7 @@ def _settings(topology: Topology, credentials: Credentials, mode: Mode) -> str:
 
 def roles(topology: Topology) -> str:
     """List each member's role on one line."""
-    return ", ".join(f"{member.pod or member.host} {member.role or member.state}" for member in topology.members)
+    return ", ".join(f"{member.name} {member.role or member.state}" for member in topology.members)
 
 
 def _set_auto_increment(topology: Topology, credentials: Credentials, numbers: Mapping[str, tuple[int, int]]) -> None:

@@ -93,7 +93,7 @@ class Status:
 
     @property
     def is_primary(self) -> bool:
-        return any(member.id == self.uuid and member.role == "PRIMARY" for member in self.view.group)
+        return any(member.id == self.uuid and member.is_primary for member in self.view.group)
 
     @property
     def peers(self) -> frozenset[str]:

@@ -123,7 +123,7 @@ def restart_order(pods: Collection[str], topology: Topology, weights: Mapping[st
     Args:
         weights: ``group_replication_member_weight`` by pod name. A missing weight counts as MySQL's default of 50.
     """
-    primary = topology.primary.pod if topology.primary else ""
+    primary = topology.primary_pod
     return sorted(pods, key=lambda pod: (pod == primary, weights.get(pod, DEFAULT_WEIGHT), -len(pod), _reversed(pod)))
 
 
@@ -225,7 +225,7 @@ def plan(
     """Plan a rolling restart from the current state of the servers."""
     restarted = sorted(server.pod for server in servers if options.is_restarted(server))
     timeouts = {server.pod: options.member_timeout(server) for server in servers if server.pod not in restarted}
-    primary = topology.primary.pod if topology.primary else ""
+    primary = topology.primary_pod
     return Plan(
         order=tuple(restart_order(timeouts, topology, weights)),
         primary=primary,

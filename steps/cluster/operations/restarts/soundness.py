@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import Credentials, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import ANSWER_SECONDS, held_gtids
 from steps.cluster.model.client import Kube
@@ -109,7 +109,7 @@ def _difference(topology: Topology, member: Member, reference: Member, credentia
 def _extra_gtids(member: Member, reference: Member, credentials: Credentials) -> GtidSet:
     """Return the member's transactions that `reference` lacks and is not about to commit."""
     executed = executed_gtids(member.address, member.pod, credentials, ANSWER_SECONDS)
-    with session(reference.address, SERVER_PORT, credentials, what=reference.pod) as connection:
+    with reference.session(credentials) as connection:
         certified = GtidSet.parse(query(connection, LAST_CERTIFIED_SQL)[0][0] or "")
         extra = GtidSet.parse(beyond_primary(connection, executed))
     if not extra:

@@ -7,7 +7,7 @@ from concurrent.futures import wait
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 
-from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.cluster.locks.history import HistoryStore
 from steps.cluster.operations.kill import kill_if_connected
 from steps.cluster.operations.switching.quiet import QuietWait, read_open_work, record_ended
@@ -72,7 +72,7 @@ class GroupAction:
     @contextmanager
     def _calling_session(self) -> Iterator[Connection]:
         member = self.caller
-        with session(member.address, SERVER_PORT, self.credentials, what=member.pod, read_timeout=None) as connection:
+        with member.session(self.credentials, read_timeout=None) as connection:
             query(connection, "SET SESSION max_execution_time = 0, wait_timeout = 86400")
             yield connection
 

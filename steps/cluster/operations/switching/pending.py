@@ -38,7 +38,7 @@ def pending_action(kube: Kube, cluster: str) -> str:
     with suppress(StepError):
         credentials = find_login(kube, kube.cluster(cluster)).credentials
         members = read_topology(kube, cluster, credentials=credentials).members
-        for member in (each for each in members if each.role == "PRIMARY" and each.is_online):
+        for member in (each for each in members if each.is_primary and each.is_online):
             with activity_session(member, credentials) as connection:
                 stage = read_group_action(connection)
             if stage:

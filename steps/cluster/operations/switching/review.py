@@ -42,7 +42,7 @@ def review_switch(topology: Topology, credentials: Credentials, rules: SwitchRul
     """Read the sessions on the members that take writes, and say what a switch would do to them."""
     if topology.online < 2:
         return SwitchReview(rules)
-    activities = read_activity([each for each in topology.members if each.role == "PRIMARY"], credentials)
+    activities = read_activity(topology.primaries, credentials)
     if stages := [each.group_action for each in activities if each.group_action]:
         return SwitchReview(rules, [f"an earlier switch is still running in MySQL ({stages[0]}): run check-cluster"])
     if len(activities) == 1 and activities[0].load.keeps_read_only and activities[0].load.is_writable:

@@ -18,7 +18,7 @@ from datetime import UTC, datetime, timedelta
 from steps.clients.kube.api import Object
 from steps.clients.kube.lost_nodes import is_on_lost_node
 from steps.clients.kube.pods import abandoning_finalizers, conditions, has_condition, is_ready, is_terminating, name_of
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import Credentials, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.model.spec.innodbcluster import pod_name
@@ -216,7 +216,7 @@ def is_stuck_alone(topology: Topology, credentials: Credentials, timeout: float)
     if primary is None or topology.online > 1 or topology.expected == 1:
         return False
     try:
-        with session(primary.address, SERVER_PORT, credentials, what=primary.pod, timeout=timeout) as connection:
+        with primary.session(credentials, timeout=timeout) as connection:
             return int(query(connection, REJECTING_SQL)[0][0]) >= STUCK_SECONDS
     except StepError:
         return False

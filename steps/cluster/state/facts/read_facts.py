@@ -7,7 +7,6 @@ from steps.clients.kube.pods import abandoning_finalizers, address_of, is_ready,
 from steps.clients.mysql.connection import (
     ROUTER_RO_PORT,
     ROUTER_RW_PORT,
-    SERVER_PORT,
     Connection,
     Credentials,
     query,
@@ -122,7 +121,7 @@ def read_errant(snapshot: ClusterSnapshot, credentials: Credentials, timeout: fl
         # Include servers outside the group, because errant transactions may be preventing them from rejoining.
         others = {pod: addresses.get(pod, "") for pod in topology.views if pod != primary.pod}
         executed = {pod: executed_gtids(ip, pod, credentials, timeout) for pod, ip in others.items() if ip}
-        with session(primary.address, SERVER_PORT, credentials, what=primary.pod, timeout=timeout) as connection:
+        with primary.session(credentials, timeout=timeout) as connection:
             if beyond_primary(connection, query(connection, LAST_CERTIFIED_SQL)[0][0] or ""):
                 return None  # The primary's own commits are stalled, so sound members are ahead of it.
             return {pod: extra for pod, gtids in executed.items() if (extra := beyond_primary(connection, gtids))}
@@ -137,7 +136,7 @@ def _read_from_primary(
     if (primary := topology.primary or next(iter(several_primaries(topology)), None)) is None:
         return {}, None
     try:
-        with session(primary.address, SERVER_PORT, credentials, what=primary.pod, timeout=timeout) as connection:
+        with primary.session(credentials, timeout=timeout) as connection:
             pods = {member.id: member.pod for member in topology.members}
             rows = query(connection, QUEUES_SQL)
             queues = {pods.get(str(row[0]), str(row[0])): Queues(int(row[1] or 0), int(row[2] or 0)) for row in rows}
@@ -151,7 +150,7 @@ def _restores(topology: Topology, credentials: Credentials, timeout: float) -> l
     if primary is None:
         return []
     try:
-        with session(primary.address, SERVER_PORT, credentials, what=primary.pod, timeout=timeout) as connection:
+        with primary.session(credentials, timeout=timeout) as connection:
             return open_restores(connection)
     except StepError:
         return []

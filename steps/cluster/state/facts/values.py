@@ -103,7 +103,7 @@ class Facts:
 def several_primaries(topology: Topology) -> tuple[Member, ...]:
     """Return the ONLINE members if there are at least two and all are primaries, otherwise an empty tuple."""
     online = tuple(topology.online_members)
-    return online if len(online) > 1 and all(member.role == "PRIMARY" for member in online) else ()
+    return online if len(online) > 1 and all(member.is_primary for member in online) else ()
 
 
 @dataclass(frozen=True)

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.connection import Credentials
 from steps.cluster.state.cluster_set import query_metadata
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError
@@ -80,13 +80,11 @@ def read_pending_work(
         registered = registered_servers(primary, credentials, timeout)
     except StepError as error:
         return PendingWork(unfinished=unfinished, error=str(error))
-    unregistered = tuple(sorted(member.pod or member.host for member in online if member.id not in registered))
+    unregistered = tuple(sorted(member.name for member in online if member.id not in registered))
     return PendingWork(unregistered, unfinished, primary.id not in registered)
 
 
 def registered_servers(member: Member, credentials: Credentials, timeout: float) -> frozenset[str]:
     """Return the server UUIDs in a member's copy of the cluster metadata. Raise StepError if it is unreadable."""
-    with session(
-        member.address, SERVER_PORT, credentials, what=member.pod, timeout=timeout, read_timeout=timeout
-    ) as connection:
+    with member.session(credentials, timeout=timeout, read_timeout=timeout) as connection:
         return frozenset(str(row[0]) for row in query_metadata(connection, INSTANCES_SQL))

@@ -68,7 +68,7 @@ def colocated_members(
         nodes_by_pod: Node name of each server pod. Empty for an unscheduled pod.
         drained: Pods that the drill evicted.
     """
-    primary = topology.primary.pod if topology.primary else ""
+    primary = topology.primary_pod
     members = []
     for node in sorted(set(nodes_by_pod.values()) - {""}):
         pods = sorted(

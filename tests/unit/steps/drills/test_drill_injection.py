@@ -102,7 +102,7 @@ def test_application_is_blamed_only_if_the_cluster_is_steady(monkeypatch: pytest
 
 def test_switch_interval_is_restored_if_the_drill_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     checks = ("require_safe", "choose_target", "require_preconditions", "rollback_state", "acquire_lock")
-    queries = ("session", "ledger_table", "read_settings", "read_versions")
+    queries = ("ledger_table", "read_settings", "read_versions")
     # A MagicMock is not thread-safe. If two threads begin to iterate over one, the loop may never end.
     threads = ("GroupSampler", "Heartbeat", "KillSwitch", "guarding_joins", "keeping_events")
     for name in (*checks, *queries, *threads, "Drill._make_ledger"):
