@@ -24,6 +24,7 @@ from steps.core.runbook import declarations
 TARGETS = ("cluster", "namespace", "backup")
 """Parameters that an event must always set, even if the template has a default for them."""
 
+# The declarations decide what a webhook may set. A test checks that none of them allows one of the next three sets.
 BRAKES = frozenset({"abort-no-quorum-seconds", "abort-no-primary-seconds", "abort-write-downtime-seconds"})
 """Parameters that set the thresholds for aborting a drill. Only a manual run may change them."""
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.runbooks.archive_binlogs.step import archive_binlogs
 from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
@@ -27,7 +26,7 @@ def build() -> WorkflowTemplate:
         summary="Copies every transaction to S3 within seconds.",
         description=DESCRIPTION,
         parameters=workflow_parameters([archive_binlogs]),
+        internal=True,
     ) as template:
-        template.labels = {**(template.labels or {}), INTERNAL_LABEL: "true"}
         container(archive_binlogs, s3=True, backup_key=True, size=ARCHIVING, evictable=True)
     return template

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.runbooks.auto_repair.step import auto_repair
 from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
@@ -23,7 +22,7 @@ def build() -> WorkflowTemplate:
         summary="Starts the cures that a cluster allows.",
         description=DESCRIPTION,
         parameters=workflow_parameters([auto_repair]),
+        internal=True,
     ) as template:
-        template.labels = {**(template.labels or {}), INTERNAL_LABEL: "true"}
         container(auto_repair, timeout="2h", size=READING, s3=True, s3_needed=False)
     return template

@@ -2,7 +2,6 @@
 
 from hera.workflows import WorkflowTemplate
 
-from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.runbooks.follow_archive.step import follow_archive
 from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
@@ -21,7 +20,7 @@ def build() -> WorkflowTemplate:
         summary="Applies a source's archive to its standby.",
         description=DESCRIPTION,
         parameters=workflow_parameters([follow_archive]),
+        internal=True,
     ) as template:
-        template.labels = {**(template.labels or {}), INTERNAL_LABEL: "true"}
         container(follow_archive, s3=True, backup_key=True, size=MOVING, evictable=True)
     return template

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.runbooks.guard_joins.step import guard_joins
 from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
@@ -22,7 +21,7 @@ def build() -> WorkflowTemplate:
         summary="Protects the members that the operator rejoins.",
         description=DESCRIPTION,
         parameters=workflow_parameters([guard_joins]),
+        internal=True,
     ) as template:
-        template.labels = {**(template.labels or {}), INTERNAL_LABEL: "true"}
         container(guard_joins, evictable=True)
     return template

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.orchestration.notify.run import TEST_TEMPLATE
 from steps.runbooks.notify_test.step import notify_test
 from workflows.building.containers import container
@@ -23,7 +22,7 @@ def build() -> WorkflowTemplate:
         summary="Sends a test message to every destination.",
         description="Sends a test message to every destination in the Secret `tiphys-notify`.",
         parameters=[],
+        internal=True,
     ) as template:
-        template.labels = {**(template.labels or {}), INTERNAL_LABEL: "true"}
         container(notify_test, retry_when=None, timeout=f"{DEADLINE_SECONDS}s")
     return template

@@ -8,7 +8,6 @@ from __future__ import annotations
 from hera.workflows import Steps, WorkflowTemplate
 from hera.workflows.models import Parameter
 
-from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.orchestration.schedules.start import GAME_DAY
 from steps.runbooks.start_for_clusters.step import start_for_clusters
 from workflows.building import metrics
@@ -37,8 +36,8 @@ def build() -> WorkflowTemplate:
         summary="Starts a game day for every cluster that has opted in.",
         description=DESCRIPTION,
         parameters=[SKIP],
+        internal=True,
     ) as template:
-        template.labels = {**(template.labels or {}), INTERNAL_LABEL: "true"}
         template.metrics = metrics.of_schedule("start-game-days")
         start = container(start_for_clusters, timeout="10m")
         with Steps(name="start-game-days"):

@@ -1,10 +1,11 @@
-"""Runs a function in several threads, and waits for all of them."""
+"""Runs functions in other threads."""
 
 from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Collection, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
 from typing import TypeVar
 
 _Item = TypeVar("_Item")
@@ -31,6 +32,23 @@ def start_daemon(function: Callable[[], _Result]) -> Future[_Result]:
 
     threading.Thread(target=run, daemon=True).start()
     return future
+
+
+@contextmanager
+def in_background(work: Callable[[threading.Event], None], wait_seconds: float | None = 0) -> Iterator[None]:
+    """Run `work` in a thread. It must return when the event is set, which happens at the end of the block.
+
+    Args:
+        wait_seconds: Time to wait for the thread after that, or None for no limit.
+    """
+    stopped = threading.Event()
+    thread = threading.Thread(target=work, args=(stopped,), daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        stopped.set()
+        thread.join(wait_seconds)
 
 
 def run_workers(work: Callable[[_Item], None], arguments: Collection[_Item], stopped: threading.Event) -> None:

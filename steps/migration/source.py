@@ -17,6 +17,7 @@ from steps.backups.dumping.snapshot import Snapshot, binlog_status_sql, take_sna
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.kube.bodies import decode_secret
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.error_numbers import cause_number
 from steps.clients.mysql.tls import SETTING, Trust, is_required, verifying_context
 from steps.cluster.model.client import Kube
 from steps.cluster.model.move_record import Move
@@ -110,7 +111,7 @@ class SourceServer:
                     raise Refused(f"{self} is no longer the server that was copied. Correct Secret {self.secret}.")
                 yield connection
         except StepError as error:
-            if connection is None and getattr(error.__cause__, "errno", 0) in _LOGIN_ERRORS:
+            if connection is None and cause_number(error) in _LOGIN_ERRORS:
                 raise Refused(f"{self} rejects the login: {error.__cause__}. Correct Secret {self.secret}.") from error
             raise
 
@@ -163,7 +164,7 @@ def repeat_after_ddl(work: Callable[[], T]) -> T:
         try:
             return work()
         except StepError as error:
-            if not isinstance(error, SnapshotLost) and getattr(error.__cause__, "errno", 0) not in _DDL_ERRORS:
+            if not isinstance(error, SnapshotLost) and cause_number(error) not in _DDL_ERRORS:
                 raise
             log("warning-given", message=f"Reading the source again. {error}")
     return work()

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from steps.clients.kube.workflows import CRON_LABEL
 from steps.core.runbook import priority_of
 from steps.core.substitution import substitution_problem
 from tiphys.suggest import did_you_mean
@@ -106,7 +107,7 @@ def scheduled(
     return {
         "apiVersion": "argoproj.io/v1alpha1",
         "kind": "Workflow",
-        "metadata": {**meta, "labels": {**(labels or {}), "workflows.argoproj.io/cron-workflow": schedule_name}},
+        "metadata": {**meta, "labels": {**(labels or {}), CRON_LABEL: schedule_name}},
         "spec": spec,
     }
 

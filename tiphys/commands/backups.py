@@ -58,7 +58,8 @@ def list_backups(
     from_namespace: str | None = None,
 ) -> None:
     """List all backups, newest first, including unfinished ones."""
-    from steps.backups.catalog.listing import BACKUP_NAME, read_catalog
+    from steps.backups.catalog.listing import read_catalog
+    from steps.backups.catalog.origin import cluster_of
     from tiphys.binlogs.status import span_text, span_values
     from tiphys.clients.location import location_of, open_location
     from tiphys.runs.backups import (
@@ -84,8 +85,7 @@ def list_backups(
         spans = _spans(cluster, location, bucket, finished)
 
     def is_selected(name: str) -> bool:
-        match = BACKUP_NAME.fullmatch(name)
-        return only is None or (match is not None and match["cluster"] == only)
+        return only is None or cluster_of(name) == only
 
     unfinished = [backup for backup in catalog.unfinished if is_selected(backup.name)]
     unfinished = [backup for backup in unfinished if not from_namespace or backup.namespace in ("", from_namespace)]

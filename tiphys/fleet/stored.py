@@ -21,7 +21,8 @@ from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.backups.binlogs.archive.spans import Span, recoverable_spans, span_of
 from steps.backups.catalog.bases import with_base_problem
-from steps.backups.catalog.listing import BACKUP_NAME, FAIL, PASS, VERIFICATIONS, Backup, parse_backup, read_head
+from steps.backups.catalog.listing import FAIL, PASS, VERIFICATIONS, Backup, parse_backup, read_head
+from steps.backups.catalog.origin import cluster_of
 from steps.backups.catalog.verifications import read_verifications
 from steps.backups.documents import InvalidDump
 from steps.backups.status.keys import UsableKeys, can_roll_forward, with_key_gaps
@@ -74,7 +75,7 @@ class StoredCluster:
         self._namespace, self._cluster = namespace, cluster
         self.unreadable: dict[str, str] = {}
         names = (f"{cluster}-{rest}" for rest in self._bucket.folders(f"{FOLDER}/{cluster}-"))
-        self._names = sorted(name for name in names if (m := BACKUP_NAME.fullmatch(name)) and m["cluster"] == cluster)
+        self._names = sorted(name for name in names if cluster_of(name) == cluster)
         records = list_objects(self._bucket, f"{VERIFICATIONS}/{cluster}-") if self._names else []
         self._records: dict[str, list[str]] = {}  # S3 keys of each backup's verifications, newest first.
         for record in sorted(records, key=lambda item: (item.modified, item.key), reverse=True):

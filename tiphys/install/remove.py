@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.workflows import CRON_LABEL
 from steps.core import polling
 from steps.core.runbook import is_endless
 from steps.core.text import join_names
@@ -107,7 +108,7 @@ def plan_removal(kube: Kube, *, keep_secrets: bool) -> Removal:
         namespace = None
     kept = [item for item in installed if item["kind"] == "Secret" and keep_secrets]
     to_delete = [item for item in installed if item not in buses and item not in kept]
-    to_delete += [run for run in _active_runs(kube) if _archives_binlogs(run)]
+    to_delete += [run for run in _active_runs(kube) if _is_permanent(run)]
     to_delete = [*sorted(to_delete, key=order.sort_key, reverse=True), parent]
     own_names = {display_name(item) for item in to_delete}
     others = [item for item in all_objects(kube) if item not in own_names]
@@ -137,7 +138,7 @@ def all_objects(kube: Kube) -> list[str]:
 
 def blocking_work(kube: Kube) -> list[str]:
     """Return the reasons not to uninstall yet: active runs, and drill changes that have not been undone."""
-    lines = [f"run {run['metadata']['name']} has not ended" for run in _active_runs(kube) if not _archives_binlogs(run)]
+    lines = [f"run {run['metadata']['name']} has not ended" for run in _active_runs(kube) if not _is_permanent(run)]
     with contextlib.suppress(NotFound):
         journal = kube.config_map(JOURNAL_CONFIGMAP)
         lines += [
@@ -192,12 +193,12 @@ def _template(run: Object) -> str:
     return "" if reference.get("clusterScope") else str(reference.get("name") or "")
 
 
-def _archives_binlogs(run: Object) -> bool:
-    """Return whether a run is a binlog archiver or a join guard, or starts them.
+def _is_permanent(run: Object) -> bool:
+    """Return whether a run is an archiver, a mirror, a follower or a join guard, or starts them.
 
     These runs do not block an uninstall, because they run continuously and are safe to stop.
     """
-    schedule = Meta(run).labels.get("workflows.argoproj.io/cron-workflow")
+    schedule = Meta(run).labels.get(CRON_LABEL)
     return is_endless(_template(run)) or schedule == "schedule-binlogs"
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 from hera.workflows.models import TTLStrategy
 
-from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.core.declare import StepCommand
 from steps.core.runbook import declarations
 from workflows.building.containers import container
@@ -25,8 +24,8 @@ def dispatcher(command: StepCommand, *, title: str, summary: str, mutex: str | N
         mutex=mutex or (declared.lock.run if declared else None),
         limited=False,
         service_account="tiphys-alerts",
+        internal=True,
     ) as template:
-        template.labels = {**(template.labels or {}), INTERNAL_LABEL: "true"}
         template.ttl_strategy = TTLStrategy(seconds_after_success=3600, seconds_after_failure=7 * 86400)
         container(command, timeout="5m", size=READING)
     return template

@@ -137,6 +137,7 @@ def runbook(
     service_account: str = _ACCOUNT,
     deadline_seconds: int | None = None,
     declaration: Declaration | None = None,
+    internal: bool = False,
 ) -> WorkflowTemplate:
     """Return a WorkflowTemplate. Add its templates in a `with` block.
 
@@ -157,6 +158,7 @@ def runbook(
         deadline_seconds: Time limit for the run, or None for no limit.
         declaration: The runbook's rules. The default is the built-in declaration with this name, or else the defaults
             of `Declaration`. `mutex`, `limited` and `service_account` override it if they are given.
+        internal: Whether only Tiphys starts the template, so that it is not listed and has no webhook.
     """
     rules = declaration or declarations().get(name) or Declaration(name=name)
     rules = dataclasses.replace(
@@ -174,7 +176,7 @@ def runbook(
         active_deadline_seconds=deadline_seconds,
         metrics=metrics.of(name) if any(each.name == "cluster" for each in parameters) else None,
         annotations={TITLE: title, LINE: summary, ABOUT: description},
-        labels=dict(PART_OF),
+        labels={**PART_OF, INTERNAL_LABEL: "true"} if internal else dict(PART_OF),
         workflow_metadata=titled(title, [each.name for each in parameters])
         or WorkflowMetadata(annotations={TITLE: title}),
         **CONFINED,

@@ -11,7 +11,6 @@ from typing import Any
 from hera.workflows import CronWorkflow, Parameter, WorkflowTemplate
 from hera.workflows.models import WorkflowTemplateRef
 
-from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.core.declare import StepCommand
 from steps.core.runbook import Declaration
 from steps.runbooks.start_for_clusters.step import start_for_clusters
@@ -37,8 +36,8 @@ def schedule_template(
         mutex=None,
         limited=False,
         service_account=service_account,
+        internal=True,
     )
-    template.labels = {**(template.labels or {}), INTERNAL_LABEL: "true"}
     template.metrics = metrics.of_schedule(name) or None
     return template
 

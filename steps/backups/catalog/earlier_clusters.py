@@ -11,7 +11,7 @@ from steps.backups.catalog.keep import released_key
 from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.verifications import FAIL
 from steps.backups.documents import dumps
-from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet, uuids_of
 from steps.clients.s3.bucket import Bucket
 from steps.core.advice import Advice, manual
 from steps.core.caveats import add_caveat
@@ -44,12 +44,8 @@ def earlier_series(backups: Sequence[Backup]) -> list[list[Backup]]:
 def _continues(newer: GtidSet, older: GtidSet) -> bool:
     """Return whether a backup is of the same cluster as an older one, or of a cluster restored from all of that."""
     # A lagging member lacks transactions too, but has none of a new group.
-    has_new_group = bool(_uuids(newer) - _uuids(older))
+    has_new_group = bool(uuids_of(newer) - uuids_of(older))
     return not has_new_group or newer.contains(older)
-
-
-def _uuids(gtids: GtidSet) -> set[str]:
-    return {source.partition(":")[0] for source in gtids.parts}
 
 
 def unreviewed_backups(catalog: Catalog, cluster: str, namespace: str) -> list[str]:

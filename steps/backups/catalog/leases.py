@@ -25,6 +25,7 @@ from steps.clients.s3.inventory import list_objects
 from steps.clients.s3.refusals import WRITE_REFUSALS, ReadOnlyBucket, optional_write
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
+from steps.core.threads import in_background
 
 FOLDER = "readers"
 REMOVING = "removing"
@@ -72,19 +73,17 @@ def read_lease(
     is_kept = lingers or stem + "lingers" in earlier
     key = stem + ("lingers" if is_kept else f"{os.getpid()}-{secrets.token_hex(4)}")
     _write(bucket, name, key, content, required)
-    ended = threading.Event()
 
-    def renew() -> None:
+    def renew(ended: threading.Event) -> None:
         while not ended.wait(beat_seconds):
             try:
                 _write(bucket, name, key, content, required)
             except StepError as error:
                 log("lease-not-renewed", backup=name, why=str(error))
 
-    thread = threading.Thread(target=renew, name=f"reading {name}", daemon=True)
-    thread.start()
     try:
-        yield
+        with in_background(renew, wait_seconds=None):
+            yield
     except BaseException as error:
         if resumable and not lingers and not isinstance(error, Refused):
             with suppress(StepError):
@@ -95,8 +94,6 @@ def read_lease(
             with suppress(StepError):
                 bucket.delete(stem + "held")
     finally:
-        ended.set()
-        thread.join()
         if not is_kept:
             with suppress(StepError):
                 bucket.delete(key)

@@ -27,6 +27,12 @@ BACKUP_NAME = re.compile(r"(?P<cluster>[a-z]([a-z0-9-]*[a-z0-9])?)-\d{8}-\d{6}")
 """Matches the names of backups that Tiphys creates."""
 
 
+def cluster_of(name: str) -> str:
+    """Extract the cluster name from a backup name. Return an empty string if it is not a Tiphys backup name."""
+    found = BACKUP_NAME.fullmatch(name)
+    return found["cluster"] if found else ""
+
+
 def origin_fields(namespace: str) -> dict[str, str]:
     """Return the fields that identify a new backup's origin until its manifest is written."""
     owner = installation_id()

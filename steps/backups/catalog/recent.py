@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from steps.backups.catalog.bases import with_base_problems
 from steps.backups.catalog.listing import Backup, parse_backup, read_head
-from steps.backups.catalog.origin import BACKUP_NAME
+from steps.backups.catalog.origin import cluster_of
 from steps.backups.catalog.verifications import VERIFICATIONS, read_verifications
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
@@ -19,7 +19,7 @@ def recent_backups(bucket: Bucket, cluster: str) -> Iterator[Backup]:
     They may be of any namespace. If none of them suits, read the catalog, which also reports unreadable backups.
     """
     names = [f"{cluster}-{rest}" for rest in bucket.folders(f"{FOLDER}/{cluster}-")]
-    own = [name for name in names if (match := BACKUP_NAME.fullmatch(name)) and match["cluster"] == cluster]
+    own = [name for name in names if cluster_of(name) == cluster]
     for name in sorted(own, reverse=True)[:MOST_BACKUPS]:
         if backup := _read(bucket, name):
             base = _read(bucket, backup.base.name) if backup.base else None

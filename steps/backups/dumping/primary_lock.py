@@ -10,13 +10,14 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
 from steps.backups.dumping.snapshot import lock_instance
-from steps.backups.dumping.watchdog import CHECK_SECONDS, in_background, read_waiters
+from steps.backups.dumping.watchdog import CHECK_SECONDS, read_waiters
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, Credentials, query
 from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.state.primary import is_switching_over
 from steps.cluster.state.topology import Member
 from steps.core.errors import StepError
 from steps.core.log import log
+from steps.core.threads import in_background
 
 IDLE_TIMEOUT_SECONDS = 20
 """Idle time after which the server releases the lock, in case the step's node is lost."""

@@ -15,6 +15,7 @@ from typing import Any
 from steps.backups.dump_format.columns import as_text
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.mysql.connection import Connection, query, quoted
+from steps.clients.mysql.error_numbers import suppress_mysql
 
 Table = tuple[str, str]
 Storage = frozenset[tuple[Any, ...]]
@@ -50,17 +51,12 @@ def read_table_versions(connection: Connection, tables: Iterable[Table]) -> Vers
 
 
 def _columns(connection: Connection, table: Table) -> list[bytes]:
-    import mysql.connector
-
-    try:
-        with closing(connection.cursor(raw=True)) as cursor:  # A definition need not be valid UTF-8.
-            cursor.execute(f"SHOW CREATE TABLE {'.'.join(map(quoted, table))}")
-            definition = bytes(cursor.fetchall()[0][1])
-    except mysql.connector.Error as error:
-        if error.errno not in _NO_SUCH_TABLE:
-            raise
-        return []
-    return [line.removesuffix(b",") for line in definition.split(b"\n") if line.startswith(b"  `")]
+    # The cursor is raw, because a definition need not be valid UTF-8.
+    with suppress_mysql(*_NO_SUCH_TABLE), closing(connection.cursor(raw=True)) as cursor:
+        cursor.execute(f"SHOW CREATE TABLE {'.'.join(map(quoted, table))}")
+        definition = bytes(cursor.fetchall()[0][1])
+        return [line.removesuffix(b",") for line in definition.split(b"\n") if line.startswith(b"  `")]
+    return []
 
 
 def table_changed(table: Table) -> SnapshotLost:

@@ -17,6 +17,7 @@ from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
 from steps.cluster.state.operator.accounts import is_internal
 from steps.cluster.state.primary import is_primary_lost, is_switching_over
 from steps.core.errors import StepError, Temporary
+from steps.core.threads import in_background
 
 BLOCKED_SECONDS = 10.0
 """Maximum time that a snapshot may block an applier, or DDL that other clients queue behind."""
@@ -83,17 +84,6 @@ def mark_sessions(connections: Iterable[Connection]) -> Callable[[Connection], l
         query(connection, "DO GET_LOCK(%s, 0)", [name])
         lookups.append(f"IS_USED_LOCK('{name}')")
     return lambda other: [int(number) for number in query(other, f"SELECT {', '.join(lookups)}")[0] if number]
-
-
-@contextmanager
-def in_background(work: Callable[[threading.Event], None]) -> Iterator[None]:
-    """Run `work` in a thread. It must return when the event is set, which happens at the end of the block."""
-    stopped = threading.Event()
-    threading.Thread(target=work, args=(stopped,), daemon=True).start()
-    try:
-        yield
-    finally:
-        stopped.set()
 
 
 @contextmanager

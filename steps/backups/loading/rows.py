@@ -32,6 +32,7 @@ from steps.clients.mysql.connection import (
     quoted,
     session,
 )
+from steps.clients.mysql.error_numbers import suppress_mysql
 from steps.cluster.health.named_locks import take_named_lock
 from steps.cluster.state.restores.state import DAMAGED, DISCARDING, REPLACE_PHASES, Restore
 from steps.core.errors import StepError
@@ -136,11 +137,8 @@ def _allow_non_standard_keys(connection: Connection) -> None:
     """Accept foreign keys to non-unique or partial keys. Before MySQL 8.4, the server always accepts them."""
     import mysql.connector
 
-    try:
+    with suppress_mysql(mysql.connector.errorcode.ER_UNKNOWN_SYSTEM_VARIABLE):
         query(connection, "SET SESSION restrict_fk_on_non_standard_key=OFF")
-    except mysql.connector.Error as error:
-        if error.errno != mysql.connector.errorcode.ER_UNKNOWN_SYSTEM_VARIABLE:
-            raise
 
 
 class RowsRefused(StepError):

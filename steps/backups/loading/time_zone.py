@@ -12,6 +12,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import on_members
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.error_numbers import suppress_mysql
 from steps.clients.mysql.option_file import merge_settings, settings_of
 from steps.cluster.model.resource import Cluster
 from steps.core.log import log
@@ -38,16 +39,12 @@ def deferred_time_zone(cluster: Cluster | None) -> str:
 
 def apply_time_zone(target: Target, zone: str) -> None:
     """Persist a time zone on all members. Log a warning if a member does not know the zone."""
-    import mysql.connector
 
     def persist(connection: Connection) -> bool:
-        try:
+        with suppress_mysql(_UNKNOWN_TIME_ZONE):
             query(connection, "SET PERSIST time_zone = %s", [zone])
-        except mysql.connector.Error as error:
-            if error.errno != _UNKNOWN_TIME_ZONE:
-                raise
-            return False
-        return True
+            return True
+        return False
 
     if all(on_members(target, persist)):
         log("settings-adopted", settings=f"time_zone={zone}")

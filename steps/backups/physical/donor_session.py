@@ -11,6 +11,7 @@ session is abandoned if only `CLONE_LOCK` is held.
 from __future__ import annotations
 
 from steps.clients.mysql.connection import Connection, kill_session, query
+from steps.clients.mysql.error_numbers import UNKNOWN_SESSION, suppress_mysql
 from steps.cluster.health.named_locks import take_named_lock
 from steps.core.errors import Temporary
 from steps.core.log import log
@@ -21,7 +22,6 @@ MONITOR_TIMEOUT_SECONDS = 60
 """The `wait_timeout` of the monitoring session, after which the server closes it if the backup pod's node is lost."""
 END_SECONDS = 60.0
 
-_NO_SUCH_THREAD = 1094
 _HELPERS = f"SELECT id FROM information_schema.processlist WHERE IS_USED_LOCK(CONCAT('{CLONE_LOCK}.', id)) = id"
 
 
@@ -48,18 +48,13 @@ def end_session(connection: Connection, session_id: int, what: str) -> None:
     Raises:
         Temporary: The session has not ended in time.
     """
-    import mysql.connector
-
     if holder(connection, CLONE_LOCK) != session_id:
         return
     # Also kill the clone's additional connections, because the main session cannot end while they are open.
     # Unless it is killed, a connection that is blocked in a write stays open until `net_write_timeout` expires.
     for (victim,) in [(session_id,), *query(connection, _HELPERS)]:
-        try:
+        with suppress_mysql(UNKNOWN_SESSION):
             kill_session(connection, victim)
-        except mysql.connector.Error as error:
-            if error.errno != _NO_SUCH_THREAD:
-                raise
     for _ in poll(END_SECONDS, interval=0.05):
         if holder(connection, CLONE_LOCK) != session_id:
             return log("clone-session-ended", server=what, session=session_id)

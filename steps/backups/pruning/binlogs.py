@@ -23,7 +23,8 @@ from datetime import UTC, datetime, timedelta
 from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive
 from steps.backups.binlogs.archive.layout import HISTORY, START, STATUS, Archive, read_archive
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
-from steps.backups.catalog.listing import BACKUP_NAME, Backup, Catalog, read_catalog
+from steps.backups.catalog.listing import Backup, Catalog, read_catalog
+from steps.backups.catalog.origin import cluster_of
 from steps.backups.dump_format import layout
 from steps.backups.pruning.ownership import Ownership
 from steps.backups.pruning.pieces import PieceSearch, objects_of_history, objects_of_pieces
@@ -121,8 +122,7 @@ def _read_needs(bucket: Bucket, catalog: Catalog, ownership: Ownership, gone: Co
     }
     # Also list the backup folders, because the catalog can miss a backup that finishes while the catalog is being read.
     for name in {*unfinished, *catalog.unreadable, *bucket.own.folders(f"{BACKUPS_FOLDER}/")} - settled:
-        match = BACKUP_NAME.fullmatch(name)
-        if match and match["cluster"] == cluster and (name in unfinished or bucket.keys(layout.backup_prefix(name))):
+        if cluster_of(name) == cluster and (name in unfinished or bucket.keys(layout.backup_prefix(name))):
             with suppress(ValueError):  # Ignore a name with an invalid date, because Tiphys did not create it.
                 needs.pending[name] = datetime.strptime(name, f"{cluster}-%Y%m%d-%H%M%S").replace(tzinfo=UTC)
     return needs

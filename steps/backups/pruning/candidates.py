@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from steps.backups.catalog.bases import dependents_of
 from steps.backups.catalog.earlier_clusters import earlier_series
 from steps.backups.catalog.idle_groups import covers, successors
-from steps.backups.catalog.listing import BACKUP_NAME, Backup, Catalog
+from steps.backups.catalog.listing import Backup, Catalog
 from steps.backups.catalog.retention import Candidate
 
 
@@ -40,9 +40,3 @@ def candidates_of(catalog: Catalog, backups: Sequence[Backup], leases: Mapping[s
         )
         for backup in backups
     ]
-
-
-def cluster_of(name: str) -> str:
-    """Extract the cluster name from a backup name. Return an empty string if it is not a Tiphys backup name."""
-    found = BACKUP_NAME.fullmatch(name)
-    return found["cluster"] if found else ""

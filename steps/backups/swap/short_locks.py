@@ -8,6 +8,7 @@ from typing import TypeVar
 from steps.backups.loading.rows import Target
 from steps.backups.swap.staging import Name, qualified
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.error_numbers import cause_number
 from steps.cluster.health.named_locks import find_foreign_holder
 from steps.cluster.state.restores.state import LOCK
 from steps.core.errors import Temporary
@@ -55,7 +56,7 @@ def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[C
         except TryAgain:
             pass
         except Temporary as error:
-            if getattr(error.__cause__, "errno", None) not in _LOCK_ERRORS:
+            if cause_number(error) not in _LOCK_ERRORS:
                 raise
         holders = _lock_holders(target, schemas)
         log("table-locks-awaited", sessions=holders)

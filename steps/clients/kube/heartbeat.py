@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import cached_property
+from functools import cached_property, partial
 from http import HTTPStatus
 
 from steps.clients.kube.api import open_connection
@@ -18,6 +18,7 @@ from steps.core.errors import StepError
 from steps.core.fence import Fence, Presence, fenced
 from steps.core.log import log
 from steps.core.own_pod import OwnPod
+from steps.core.threads import in_background
 
 VERIFY_SECONDS = 5.0
 REPORT_SECONDS = 600.0
@@ -28,13 +29,8 @@ REPORT_SECONDS = 600.0
 def heartbeat(pod: OwnPod) -> Iterator[None]:
     """Run the thread, and fence the clients, until the block ends."""
     fence = Fence(_PodReader(pod).look)
-    stopped = threading.Event()
-    threading.Thread(target=_beat, args=(fence, stopped), name="heartbeat", daemon=True).start()
-    try:
-        with fenced(fence):
-            yield
-    finally:
-        stopped.set()
+    with in_background(partial(_beat, fence)), fenced(fence):
+        yield
 
 
 def _beat(fence: Fence, stopped: threading.Event) -> None:

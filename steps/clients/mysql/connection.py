@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeAlias
 
+from steps.clients.mysql.error_numbers import LOGIN_DENIED
 from steps.clients.mysql.reserved import wait_for_reserved
 from steps.clients.mysql.tls import NOT_VERIFIED, SETTING, Trust, is_required
 from steps.core.errors import Refused, StepError, Temporary
@@ -58,8 +59,7 @@ _EVENTUAL = "SET SESSION group_replication_consistency = 'EVENTUAL'"
 
 _ROUTER_PORTS = (ROUTER_RW_PORT, ROUTER_RO_PORT)
 
-_LOGIN_DENIED = 1045
-_DENIED = frozenset({1044, _LOGIN_DENIED, 1142, 1227, 1698, 3118})
+_DENIED = frozenset({1044, LOGIN_DENIED, 1142, 1227, 1698, 3118})
 _DENIED_DURING_SWITCH = "A Router also denies a correct password while a switch of the primary is in progress."
 
 NO_QUERY_LOGS = "sql_log_off = ON, min_examined_row_limit = 4294967295"
@@ -163,7 +163,7 @@ def session(host: str, port: int, credentials: Credentials, *, what: str = "", *
         yield connection
     except mysql.connector.Error as error:
         translated = translate_error(error, server, credentials.user)
-        if port in _ROUTER_PORTS and error.errno == _LOGIN_DENIED:
+        if port in _ROUTER_PORTS and error.errno == LOGIN_DENIED:
             translated = StepError(f"{translated} {_DENIED_DURING_SWITCH}")
         raise translated from error
     finally:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
 from steps.core.parameters.spelling import normalize
@@ -136,3 +136,12 @@ def describe_gtids(gtids: GtidSet) -> str:
     text = str(gtids)
     shown = text if len(text) <= SHOWN_CHARACTERS else f"{text[:SHOWN_CHARACTERS]}..."
     return f"{counted(len(gtids), 'transaction')} ({shown})"
+
+
+def uuids_of(gtids: GtidSet) -> set[str]:
+    return {source.partition(":")[0] for source in gtids.parts}
+
+
+def with_uuids(gtids: GtidSet, uuids: Collection[str]) -> GtidSet:
+    """Return the transactions, tagged or not, that have one of `uuids`."""
+    return GtidSet({source: ranges for source, ranges in gtids.parts.items() if source.partition(":")[0] in uuids})

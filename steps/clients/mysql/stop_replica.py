@@ -1,6 +1,7 @@
 """Stops the applier of a replication channel, which MySQL refuses at once while a backup holds the instance lock."""
 
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.error_numbers import suppress_mysql
 from steps.core.errors import Temporary
 
 _LOCKED_FOR_BACKUP = 3857
@@ -25,12 +26,8 @@ def stop_replica(connection: Connection, clause: str) -> None:
 
 
 def _try_to_stop(connection: Connection, clause: str) -> bool:
-    import mysql.connector
 
-    try:
+    with suppress_mysql(_LOCKED_FOR_BACKUP):
         query(connection, f"STOP REPLICA {clause}")
-    except mysql.connector.Error as error:
-        if error.errno != _LOCKED_FOR_BACKUP:
-            raise
-        return False
-    return True
+        return True
+    return False

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterator, Sequence
-from concurrent.futures import wait
 from contextlib import contextmanager, nullcontext, suppress
 
 from steps.clients.kube.retry import retry_temporary
@@ -31,7 +30,7 @@ from steps.cluster.state.login import find_login
 from steps.cluster.state.topology import read_topology
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-from steps.core.threads import start_daemon
+from steps.core.threads import in_background
 
 _PRIMARY_SECONDS = 60.0
 _WATCH_SECONDS = 1.0
@@ -141,9 +140,8 @@ def _record(kube: Kube, name: str) -> bool:
 @contextmanager
 def _following_primary(kube: Kube, name: str) -> Iterator[None]:
     """Enable the recorded events in a thread whenever the primary has changed, also through an election."""
-    has_ended = threading.Event()
 
-    def follow() -> None:
+    def follow(has_ended: threading.Event) -> None:
         served = None
         while not has_ended.wait(_WATCH_SECONDS):
             with suppress(StepError):  # This is tried again, and the end of the run reports an error that remains.
@@ -154,12 +152,8 @@ def _following_primary(kube: Kube, name: str) -> Iterator[None]:
                     _enable_recorded(kube, cluster, credentials)
                     served = primary
 
-    following = start_daemon(follow)
-    try:
+    with in_background(follow, wait_seconds=_WATCH_END_SECONDS):
         yield
-    finally:
-        has_ended.set()
-        wait([following], _WATCH_END_SECONDS)
 
 
 def _enable_recorded(kube: Kube, cluster: Cluster, credentials: Credentials) -> None:

@@ -3,18 +3,12 @@
 from __future__ import annotations
 
 from steps.clients.mysql.connection import Connection, query
-
-_UNKNOWN_SESSION = 1094
+from steps.clients.mysql.error_numbers import UNKNOWN_SESSION, suppress_mysql
 
 
 def kill_if_connected(connection: Connection, session_id: int, *, only_statement: bool = False) -> bool:
     """Return False if the session has already ended. Use an `activity_session`, which a backlog does not hold."""
-    import mysql.connector
-
-    try:
+    with suppress_mysql(UNKNOWN_SESSION):
         query(connection, f"KILL {'QUERY' if only_statement else 'CONNECTION'} {session_id:d}")
-    except mysql.connector.Error as error:
-        if error.errno != _UNKNOWN_SESSION:
-            raise
-        return False
-    return True
+        return True
+    return False

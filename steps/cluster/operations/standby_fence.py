@@ -25,7 +25,7 @@ from steps.cluster.state.restores.recovery import remove_channel
 from steps.cluster.state.topology import Member, Topology, read_topology
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-from steps.core.threads import start_daemon
+from steps.core.threads import in_background
 
 LOCK = "tiphys.standby"
 """The named lock of the session that replays the archive or changes the fence."""
@@ -147,9 +147,8 @@ def admitting_operator(
     kube: Kube, cluster: str, also: Callable[[Topology, Credentials], None] | None = None
 ) -> Iterator[None]:
     """Call `Primary.admit_operator` on each new primary during the block. `also` gets each topology that is read."""
-    has_ended = threading.Event()
 
-    def watch() -> None:
+    def watch(has_ended: threading.Event) -> None:
         while not has_ended.wait(WATCH_SECONDS):
             with suppress(StepError):  # This is repeated, and check-cluster reports a primary that stays closed.
                 credentials = find_login(kube, kube.cluster(cluster)).credentials
@@ -160,11 +159,8 @@ def admitting_operator(
                     with open_primary(kube, cluster) as primary:
                         primary.admit_operator()
 
-    start_daemon(watch)
-    try:
+    with in_background(watch):
         yield
-    finally:
-        has_ended.set()
 
 
 @contextmanager

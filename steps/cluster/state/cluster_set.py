@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Literal
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.error_numbers import suppress_mysql
 from steps.cluster.model.operator.names import METADATA
 from steps.cluster.state.topology import Topology
 from steps.core.errors import Refused, StepError
@@ -81,14 +82,9 @@ class ClusterSet:
 
 def query_metadata(connection: Connection, sql: str) -> list[tuple[Any, ...]]:
     """Query the cluster metadata. The result is empty if the schema or a table does not exist."""
-    import mysql.connector
-
-    try:
+    with suppress_mysql(*NO_METADATA):
         return query(connection, sql)
-    except mysql.connector.Error as error:
-        if error.errno in NO_METADATA:
-            return []
-        raise
+    return []
 
 
 def read_cluster_set(connection: Connection) -> ClusterSet:

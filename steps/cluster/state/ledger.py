@@ -14,6 +14,7 @@ from datetime import UTC, datetime
 import mysql.connector
 
 from steps.clients.mysql.connection import Connection, query, quoted
+from steps.clients.mysql.error_numbers import suppress_mysql
 from steps.core.advice import Risk, manual
 from steps.core.errors import Temporary
 from steps.core.log import log
@@ -74,19 +75,15 @@ def clear_all(connection: Connection, runs: Collection[str]) -> list[str]:
 
     `tiphys.ledger` is left unchanged if it is kept as evidence that members have diverged. Concurrent calls are safe.
     """
-    try:
-        with _exclusive(connection):
-            if not exists(connection) or _has_evidence(connection):
-                return []
-            present = _row_counts(connection)
-            cleared = [run for run in runs if run in present]
-            if not _drop_if_only(connection, runs) and cleared:
-                _rebuild_without(connection, cleared)
-            return cleared
-    except mysql.connector.Error as error:
-        if error.errno in _MISSING:
-            return []  # Another session has just dropped `tiphys.ledger`.
-        raise
+    with suppress_mysql(*_MISSING), _exclusive(connection):
+        if not exists(connection) or _has_evidence(connection):
+            return []
+        present = _row_counts(connection)
+        cleared = [run for run in runs if run in present]
+        if not _drop_if_only(connection, runs) and cleared:
+            _rebuild_without(connection, cleared)
+        return cleared
+    return []  # Another session has just dropped `tiphys.ledger`.
 
 
 def keep(connection: Connection, run: str) -> None:
@@ -112,12 +109,9 @@ def evidence(connection: Connection) -> dict[tuple[str, str], tuple[int, int]]:
             f"SELECT run, SUM(client <> {_KEPT}), SUM(IF(client = {_KEPT}, 0, CRC32(CONCAT(client, ':', attempt))))"
             f" FROM tiphys.{quoted(name)} GROUP BY run HAVING SUM(client = {_KEPT} AND attempt = {_DIVERGED})"
         )
-        try:
+        with suppress_mysql(*_MISSING):  # A concurrent cleanup may have dropped the table.
             for run, rows, checksum in query(connection, sql):
                 found[f"tiphys.{name}", str(run)] = int(rows), int(checksum)
-        except mysql.connector.Error as error:
-            if error.errno not in _MISSING:  # Ignore a missing table, because a concurrent cleanup may have dropped it.
-                raise
     return found
 
 

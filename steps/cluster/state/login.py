@@ -6,6 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.error_numbers import LOGIN_DENIED, cause_number
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.operator.names import router_secret
@@ -16,7 +17,7 @@ from steps.core.errors import StepError
 from steps.core.threads import map_in_threads
 
 CONNECT_SECONDS = 3.0
-WRONG_PASSWORD = 1045
+WRONG_PASSWORD = LOGIN_DENIED
 _REJECTED = (WRONG_PASSWORD, 1820, 1862, 3118, 3955)
 """The errors for a wrong or expired password, and for a locked account."""
 
@@ -66,4 +67,4 @@ def _login_error(address: str, credentials: Credentials) -> int:
         with session(address, SERVER_PORT, credentials, timeout=CONNECT_SECONDS, read_timeout=CONNECT_SECONDS):
             return 0
     except StepError as error:
-        return int(getattr(error.__cause__, "errno", 0) or -1)
+        return cause_number(error) or -1

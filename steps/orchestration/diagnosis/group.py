@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Container
 from dataclasses import replace
 
+from steps.clients.mysql.gtid import with_uuids
 from steps.cluster.operations.repair import fence
-from steps.cluster.operations.repair.errant import with_uuids
 from steps.cluster.operations.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan, replaced, unfenced
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.state.facts.outage import OVERDUE_MINUTES

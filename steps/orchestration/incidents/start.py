@@ -15,7 +15,6 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.errors import Conflict
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
@@ -25,6 +24,7 @@ from steps.core import timestamps
 from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.runbook import priority_of
+from steps.orchestration.child_runs import create_once
 from steps.orchestration.manifest import run_manifest
 
 REPORT = "incident-report"
@@ -115,10 +115,7 @@ def start_once(kube: Kube, request: Request, is_new: Callable[[Incident], bool],
     incident, created = recorded, False
     while not created and is_new(incident):
         wanted = _workflow(kube.get("workflowtemplates", request.runbook), request, incident.run)
-        try:
-            run, created = kube.create("workflows", wanted), True
-        except Conflict:
-            run = kube.get("workflows", name_of(wanted))
+        run, created = create_once(kube, wanted)
         started = max(Meta(run).created_at, incident.started)
         incident = Incident(name_of(run), started, max(started, incident.latest))
     if created or extend:

@@ -7,7 +7,6 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.errors import Conflict
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, INSTANCE_LABEL, phase_of
@@ -24,6 +23,7 @@ from steps.core.log import log
 from steps.core.submission import submit
 from steps.core.substitution import substitution_problem
 from steps.core.timestamps import parse_time
+from steps.orchestration.child_runs import create_once
 from steps.orchestration.manifest import TRIGGER_LABEL, run_manifest
 
 BACKUP, VERIFY, PRUNE, GAME_DAY = "backup", "verify-backup", "prune-backups", "game-day"
@@ -183,27 +183,25 @@ def create_run(kube: Kube, run: Object) -> int:
         ScheduleProblem: The run for this day exists and has failed, or an unrelated run has its name.
     """
     name = name_of(run)
-    try:
-        kube.create("workflows", run)
-    except Conflict:
-        existing = kube.get("workflows", name)
-        see_logs = f"See `tiphys logs {name} -n {kube.namespace}`."
-        labels = Meta(existing).labels
-        wanted = run["metadata"]["labels"]
-        if any(labels.get(label) != value for label, value in wanted.items() if label != INSTANCE_LABEL):
-            # An unrelated Workflow already has the scheduled run's name. Fail, so that the missed run is noticed.
-            raise ScheduleProblem(
-                f"today's run was not started, because the run {name} already exists and was not created by a "
-                f"schedule ({TRIGGER_LABEL}={labels.get(TRIGGER_LABEL)!r}). {see_logs}",
-                advice=[_by_hand(run)],
-            ) from None
-        phase = phase_of(existing) or "Pending"
-        log("run-found", run=name, phase=phase)
-        if phase in FAILED:
-            raise ScheduleProblem(f"today's run {name} has failed. {see_logs}", advice=[_by_hand(run)]) from None
-        return 0
-    log("run-created", run=name)
-    return 1
+    existing, is_new = create_once(kube, run)
+    if is_new:
+        log("run-created", run=name)
+        return 1
+    see_logs = f"See `tiphys logs {name} -n {kube.namespace}`."
+    labels = Meta(existing).labels
+    wanted = run["metadata"]["labels"]
+    if any(labels.get(label) != value for label, value in wanted.items() if label != INSTANCE_LABEL):
+        # An unrelated Workflow already has the scheduled run's name. Fail, so that the missed run is noticed.
+        raise ScheduleProblem(
+            f"today's run was not started, because the run {name} already exists and was not created by a "
+            f"schedule ({TRIGGER_LABEL}={labels.get(TRIGGER_LABEL)!r}). {see_logs}",
+            advice=[_by_hand(run)],
+        )
+    phase = phase_of(existing) or "Pending"
+    log("run-found", run=name, phase=phase)
+    if phase in FAILED:
+        raise ScheduleProblem(f"today's run {name} has failed. {see_logs}", advice=[_by_hand(run)])
+    return 0
 
 
 def _by_hand(run: Object) -> Advice:

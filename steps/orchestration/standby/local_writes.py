@@ -6,9 +6,8 @@ from steps.backups.binlogs.archive.documents import iso
 from steps.clients.mysql.binlog.events import Transaction
 from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import query
-from steps.clients.mysql.gtid import Gtid, GtidSet, describe_gtids
+from steps.clients.mysql.gtid import Gtid, GtidSet, describe_gtids, uuids_of, with_uuids
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster.operations.repair.errant import uuids_of, with_uuids
 from steps.cluster.operations.standby_fence import Primary
 from steps.core.errors import Temporary
 from steps.core.polling import poll

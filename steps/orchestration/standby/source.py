@@ -12,11 +12,10 @@ from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive, Miss
 from steps.backups.binlogs.archive.layout import archives_of, gallop, read_archive
 from steps.backups.encryption import Keyring
 from steps.backups.mirror.location import Location
-from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet, uuids_of
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.inventory import list_objects
 from steps.cluster.model.standby_role import Role
-from steps.cluster.operations.repair.errant import uuids_of
 from steps.cluster.state.follower import Successor
 from steps.core.polling import now
 from steps.orchestration.standby.records import promoted_cluster, standing_demotion

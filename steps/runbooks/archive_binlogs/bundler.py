@@ -15,6 +15,7 @@ from steps.backups.binlogs.archive.layout import Archive, archives_of, piece_num
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError
 from steps.core.log import log
+from steps.core.threads import in_background
 
 ROUND_SECONDS = 300.0
 """With the default lag, the pieces of one bundle take at least 400 seconds, unless they are too large to be bundled."""
@@ -51,9 +52,8 @@ class Bundler:
 @contextmanager
 def bundling(bucket: Bucket, namespace: str, cluster: str) -> Iterator[None]:
     """Write bundles of binlog pieces in the background during the `with` block. Errors are logged and retried."""
-    ended = threading.Event()
 
-    def run() -> None:
+    def run(ended: threading.Event) -> None:
         bundler, problem = None, ""
         while not ended.wait(ROUND_SECONDS):
             try:
@@ -68,11 +68,6 @@ def bundling(bucket: Bucket, namespace: str, cluster: str) -> Iterator[None]:
                 if problem != (problem := str(error)):
                     log("bundle-not-written", reason=problem)
 
-    thread = threading.Thread(target=run, name="bundler", daemon=True)
-    thread.start()
-    try:
+    # Wait only briefly for the thread. A bundle is written in one request, so exiting cannot leave it partial.
+    with in_background(run, wait_seconds=5):
         yield
-    finally:
-        ended.set()
-        # Wait only briefly for the thread. A bundle is written in one request, so exiting cannot leave it partial.
-        thread.join(timeout=5)

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Credentials, query
 from steps.clients.mysql.gtid import GtidSet
-from steps.clients.mysql.held_gtids import wait_for_gtids
+from steps.clients.mysql.held_gtids import executed, wait_for_gtids
 from steps.cluster.state.topology import Member, Topology, executed_gtids
 from steps.core.errors import Temporary
 from steps.core.log import Progress, log
@@ -49,7 +49,7 @@ def _lacking(member: Member, other: Member, credentials: Credentials, seconds: f
     with member.session(credentials, read_timeout=seconds + 10) as connection:
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
         wait_for_gtids(connection, wanted, seconds)
-        return GtidSet.parse(wanted) - GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0])
+        return GtidSet.parse(wanted) - executed(connection)
 
 
 def _obstacle(member: Member, primary: Member, credentials: Credentials) -> str:

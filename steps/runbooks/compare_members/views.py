@@ -30,7 +30,7 @@ from steps.backups.dumping.snapshot import (
 from steps.backups.dumping.watchdog import mark_sessions, read_waiters, watch_snapshot
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, translate_error
 from steps.clients.mysql.gtid import Gtid, GtidSet
-from steps.clients.mysql.held_gtids import wait_for_gtids
+from steps.clients.mysql.held_gtids import executed, wait_for_gtids
 from steps.cluster.state.topology import Member
 from steps.core.errors import Temporary
 from steps.core.log import log
@@ -61,7 +61,7 @@ class Reader:
     workers: int
 
     def executed(self) -> GtidSet:
-        return GtidSet.parse(query(self.connection, "SELECT @@global.gtid_executed")[0][0])
+        return executed(self.connection)
 
     def unlock_tables(self) -> None:
         """Release the tables' metadata locks. Raise Temporary if the view's transaction has ended."""

@@ -17,7 +17,7 @@ from steps.backups.catalog.listing import FAIL, Backup, read_catalog
 from steps.backups.encryption import Keyring, check_plain_allowed
 from steps.backups.restoring import stored_request
 from steps.clients.kube.workflows import template_of
-from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet, with_uuids
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
@@ -25,7 +25,6 @@ from steps.cluster.model.labels import BINLOGS_LABEL, CREATED_BY_ANNOTATION
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import CREATE, DEMOTE, Phase, Role, role_of
 from steps.cluster.operations.creation.old_volumes import MOST_SERVERS, leftover_claims
-from steps.cluster.operations.repair.errant import with_uuids
 from steps.cluster.operations.standby_fence import open_primary
 from steps.cluster.state.restores.recovery import read_recovery
 from steps.cluster.state.restores.state import read_restores

@@ -18,9 +18,8 @@ from steps.clients.mysql.binlog.payload import plain_events
 from steps.clients.mysql.binlog.rows import TABLE_MAP, read_table_map
 from steps.clients.mysql.binlog.stream import SourceLost, follow
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
-from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet, with_uuids
 from steps.clients.mysql.held_gtids import executed
-from steps.cluster.operations.repair.errant import with_uuids
 from steps.cluster.state.move_channel import Position, read_status
 from steps.cluster.state.replication_wait import wait_until_applied
 from steps.cluster.state.topology import Topology

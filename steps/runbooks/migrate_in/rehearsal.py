@@ -7,8 +7,6 @@ from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-import mysql.connector
-
 from steps.backups.comparison.inventory import Inventory, ObjectName, read_inventory
 from steps.backups.dump_format.ddl_writer import LabelsNotShown
 from steps.backups.dump_format.metadata import RestorePlan
@@ -16,6 +14,7 @@ from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading.missing import MissingObject
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.error_numbers import suppress_mysql
 from steps.clients.mysql.tokens import tokenize
 from steps.cluster.model.client import Kube
 from steps.core.errors import StepError
@@ -122,13 +121,10 @@ class Rehearsal:
 
 def _is_reserved(connection: Connection, word: str) -> bool:
     """Ask the parser, because information_schema.keywords of MySQL 8.4.2 does not mark all reserved words."""
-    try:
+    with suppress_mysql(_SYNTAX_ERROR):
         query(connection, f"SELECT 1 AS {word}")
-    except mysql.connector.Error as error:
-        if error.errno != _SYNTAX_ERROR:
-            raise
-        return True
-    return False
+        return False
+    return True
 
 
 def labels_obstacle(error: LabelsNotShown) -> Obstacle:

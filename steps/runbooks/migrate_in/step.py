@@ -18,6 +18,7 @@ from steps.backups.restoring.primary import find_primary
 from steps.backups.scratch.likeness import missing_time_zones
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.error_numbers import cause_number
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.name_pattern import NameList, split_patterns
 from steps.cluster.locks.hold import lock_refusals
@@ -187,7 +188,7 @@ class _Follow(_MoveChange):
                 check = Preflight(server, source, target, self._schemas(move))
                 return self._plan_checked(check, target, move) if check.is_supported else Plan(refusals=[UNSUPPORTED])
         except StepError as error:
-            if getattr(error.__cause__, "errno", 0) in _FOREIGN_SERVER:
+            if cause_number(error) in _FOREIGN_SERVER:
                 return Plan(refusals=[UNSUPPORTED])
             raise
 

@@ -14,9 +14,9 @@ from steps.backups.binlogs.archive.installations import recovery_sources
 from steps.backups.binlogs.archive.layout import Extent
 from steps.backups.catalog.keep import Keep, write_keep
 from steps.backups.catalog.listing import VERIFICATIONS, Backup, Catalog, read_catalog
+from steps.backups.catalog.origin import cluster_of
 from steps.backups.mirror.record import MirrorRecord
 from steps.backups.mirror.status import MirrorStatus
-from steps.backups.pruning.candidates import cluster_of
 from steps.backups.status.backups import BACKUP_OVERDUE
 from steps.backups.status.stored_pieces import LostPieces
 from steps.clients.s3.bucket import Bucket

@@ -9,12 +9,13 @@ from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.archive.layout import Archive, archives_of
 from steps.backups.catalog.leases import REMOVING, active_leases
 from steps.backups.catalog.listing import FAIL, VERIFICATIONS, Backup, read_catalog
+from steps.backups.catalog.origin import cluster_of
 from steps.backups.catalog.retention import RetentionRules, decide
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.mirror.record import MirrorRecord
 from steps.backups.pruning.binlogs import GRACE, PrunedHistory, prune_binlogs
-from steps.backups.pruning.candidates import candidates_of, cluster_of
+from steps.backups.pruning.candidates import candidates_of
 from steps.backups.pruning.ownership import Ownership
 from steps.backups.pruning.pieces import objects_of_pieces
 from steps.backups.pruning.record import UNKNOWN

@@ -12,13 +12,12 @@ from steps.backups.binlogs.recovery_plan import RecoveryTarget, UncertainTime, l
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.recovery.target import parse_target
 from steps.clients.mysql.binlog.recent_commits import latest, read_recent_commits
-from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet, with_uuids
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.prepared_xa import announce_prepared
 from steps.cluster.health.standby import replacement_name
 from steps.cluster.model.options import resubmit
 from steps.cluster.model.standby_role import Role, role_of
-from steps.cluster.operations.repair.errant import with_uuids
 from steps.cluster.operations.standby_fence import Primary, open_primary
 from steps.cluster.state.events import ENABLED, read_events
 from steps.cluster.state.follower import Successor, status_of

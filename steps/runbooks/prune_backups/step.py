@@ -26,9 +26,10 @@ from steps.backups.catalog.listing import (
     Catalog,
     read_catalog,
 )
+from steps.backups.catalog.origin import cluster_of
 from steps.backups.catalog.retention import RetentionRules, RuleSource, decide
 from steps.backups.pruning.binlogs import PrunedHistory, prune_binlogs
-from steps.backups.pruning.candidates import candidates_of, cluster_of
+from steps.backups.pruning.candidates import candidates_of
 from steps.backups.pruning.ownership import Ownership
 from steps.backups.pruning.record import UNKNOWN, record_key
 from steps.backups.pruning.removal import PrunePlan, apply, finish_removals

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 import click
@@ -26,6 +25,7 @@ from steps.core.parameters import Text
 from steps.core.parameters.spelling import duration_seconds
 from steps.core.submission import submit
 from steps.core.text import counted, format_bytes, wrapped
+from steps.core.threads import map_in_threads
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.purge_binlogs.purge import MIN_FREE_BYTES, Purge
 from steps.runbooks.purge_binlogs.runbook import RUNBOOK
@@ -181,8 +181,7 @@ def _purge_all(purges: Mapping[str, Purge], plans: Mapping[str, MemberPlan], dea
     def run(pod: str) -> None:
         purges[pod].run(plans[pod].purged, may_rotate and plans[pod].rotate, deadline)
 
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(run, purges))
+    map_in_threads(run, purges)
 
 
 def describe(state: Survey, plans: Mapping[str, MemberPlan], accepted: Collection[str]) -> list[str]:

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from steps.backups.physical.seeding import recipient
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.error_numbers import cause_number
 from steps.cluster.model.client import Kube
 from steps.cluster.state.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.state.operator.accounts import operator_login
@@ -104,7 +105,7 @@ class Clone:
                 query(connection, "SET GLOBAL replica_preserve_commit_order = OFF")
                 recipient.clone_from(connection, donor.address, SERVER_PORT, login)
         except StepError as error:
-            number = getattr(error.__cause__, "errno", 0)
+            number = cause_number(error)
             if number != _STILL_JOINING:
                 self._errors.append(str(error))
             if number not in (_STILL_JOINING, *_RESTARTING):

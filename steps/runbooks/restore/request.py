@@ -10,7 +10,8 @@ import click
 
 from steps.backups.catalog.foreign_dumps import BACKUP, find_foreign, is_foreign
 from steps.backups.catalog.leases import FOLDER, read_lease
-from steps.backups.catalog.listing import BACKUP_NAME, find_backup, parse_backup, read_catalog, read_head
+from steps.backups.catalog.listing import find_backup, parse_backup, read_catalog, read_head
+from steps.backups.catalog.origin import cluster_of
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.source import S3Source
@@ -110,8 +111,7 @@ class RestoreRequest:
 
 def check_options(backup: str, from_cluster: str | None) -> None:
     """Raise BadParameters if from-cluster is combined with a named backup of another cluster."""
-    named = BACKUP_NAME.fullmatch(backup)
-    if from_cluster and backup != "latest" and not (named and named["cluster"] == from_cluster):
+    if from_cluster and backup != "latest" and cluster_of(backup) != from_cluster:
         raise BadParameters(
             f"from-cluster={from_cluster} can only be used with backup=latest or a backup of that cluster, but backup "
             f"is {backup}"

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 import mysql.connector
 
 from steps.clients.mysql.connection import Connection, query, quoted
+from steps.clients.mysql.error_numbers import cause_number
 from steps.cluster.model.config.native_password import NATIVE_PASSWORD, native_password_setting
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -129,7 +130,7 @@ def connection_refused(pod: str, error: StepError) -> SettingRejected:
 
 def is_full(error: Exception) -> bool:
     """Return whether a server refused a connection because all its connections are in use."""
-    return TOO_MANY in (getattr(error, "errno", 0), getattr(error.__cause__, "errno", 0))
+    return TOO_MANY in (getattr(error, "errno", 0), cause_number(error))
 
 
 def restore_through_open_connections(

@@ -13,10 +13,12 @@ import mysql.connector
 from steps.backups.binlogs.statements.columns import read_column
 from steps.clients.mysql.binlog.rows import empty_metadata
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.error_numbers import suppress_mysql
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Cursor, tokenize
 from steps.core import polling
 from steps.core.errors import StepError, Temporary
+from steps.core.threads import in_background
 from steps.runbooks.undo_transaction.checks import Checks, Related
 from steps.runbooks.undo_transaction.definitions import read_fingerprint
 from steps.runbooks.undo_transaction.images import DELETE, INSERT, UPDATE, EventWriter, bitmap, full_image, split_values
@@ -178,13 +180,10 @@ class Applier:
     def _lock_definition(self, number: int) -> None:
         """Hold a table's metadata lock until the batch ends. Raise Stopped if the table was altered after planning."""
         definition = self._store.tables[number].definition
-        try:
+        with suppress_mysql(*_NO_SUCH_TABLE):
             self._server.run(f"SELECT 1 FROM {definition.name.sql} LIMIT 0 FOR UPDATE")
             if read_fingerprint(self._server, definition.name) == definition.fingerprint:
                 return
-        except mysql.connector.Error as error:
-            if error.errno not in _NO_SUCH_TABLE:
-                raise
         raise Stopped(f"{definition.name} was altered during the run")
 
     def _conflicts(self, batch: list[Change], *, locking: bool) -> dict[int, str]:
@@ -209,9 +208,9 @@ class Applier:
 
         This imitates NOWAIT, which is not available for the row events that the BINLOG statement applies.
         """
-        done, interrupted = threading.Event(), list[bool]()
+        interrupted: list[bool] = []
 
-        def watch() -> None:
+        def watch(done: threading.Event) -> None:
             # If this monitoring query fails, `innodb_lock_wait_timeout` still limits the wait.
             with suppress(mysql.connector.Error):
                 while not done.wait(WATCH_SECONDS):
@@ -220,13 +219,8 @@ class Applier:
                         query(self._watcher, f"KILL QUERY {self._server.id}")
                         return
 
-        thread = threading.Thread(target=watch, daemon=True)
-        thread.start()
-        try:
+        with in_background(watch, wait_seconds=None):
             yield interrupted
-        finally:
-            done.set()
-            thread.join()
 
     def _statements(self, batch: list[Change]) -> Iterator[bytes]:
         for (number, kind, checked, columns), steps in groupby(self._steps(batch), lambda step: step[:4]):

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, refuses_statement
+from steps.clients.mysql.error_numbers import UNKNOWN_SESSION, suppress_mysql
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.cluster.health.named_locks import take_named_lock
@@ -100,14 +101,9 @@ class Server:
 
     def take_over(self, lock: str) -> None:
         """Acquire a user-level lock. Kill a holder with our account, so that an earlier attempt cannot commit."""
-        import mysql.connector
-
         for (holder,) in self.run(_EARLIER_HOLDER, [lock, self.connection.user]):
-            try:
+            with suppress_mysql(UNKNOWN_SESSION):
                 self.run(f"KILL {int(holder)}")
-            except mysql.connector.Error as error:
-                if error.errno != 1094:  # Ignore "Unknown thread id", which means that the session has already ended.
-                    raise
         take_named_lock(self.connection, lock, _LOCK_SECONDS, "The session of an earlier undo has not ended yet.")
 
     def create_progress_table(self) -> None:

@@ -13,7 +13,7 @@ from steps.backups.dumping.snapshot import ServerBusy, take_snapshot
 from steps.backups.dumping.source_member import choose_source
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query
 from steps.clients.mysql.gtid import GtidSet
-from steps.clients.mysql.held_gtids import wait_for_gtids
+from steps.clients.mysql.held_gtids import executed, wait_for_gtids
 from steps.cluster.state.topology import QUEUES_SQL, Member, majority_topology, read_views
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -83,7 +83,7 @@ def wait_until_applied(server: Member, credentials: Credentials, group: str, arc
         if query(connection, "SELECT @@group_replication_group_name")[0][0] != group:
             raise StepError(f"{server.pod} is not in the group that this backup was taken from. Verify a newer backup.")
         if not wait_for_gtids(connection, archived, CATCH_UP_SECONDS):
-            lacking = archived - GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0])
+            lacking = archived - executed(connection)
             raise StepError(
                 f"After {CATCH_UP_SECONDS} s, {server.pod} still lacks the archived transactions {lacking}. Run "
                 "check-cluster."

@@ -14,6 +14,7 @@ from steps.backups.loading.temporary_settings import on_members
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import has_condition
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.error_numbers import LOGIN_DENIED, cause_number
 from steps.cluster.model.operator.channels import SHELL_CHANNELS
 from steps.cluster.model.operator.names import CONFIGURED_CONDITION, METADATA
 from steps.cluster.state.cluster_set import query_metadata, read_cluster_set
@@ -149,7 +150,7 @@ def accepts(address: str, credentials: Credentials) -> bool:
         with session(address, SERVER_PORT, credentials):
             return True
     except StepError as error:
-        if getattr(error.__cause__, "errno", 0) == 1045:
+        if cause_number(error) == LOGIN_DENIED:
             return False
         raise Temporary(str(error)) from error
 

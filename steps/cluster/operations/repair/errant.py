@@ -2,19 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-
-from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet, with_uuids
 from steps.cluster.operations.repair.state import Survey
-
-
-def uuids_of(gtids: GtidSet) -> set[str]:
-    return {source.partition(":")[0] for source in gtids.parts}
-
-
-def with_uuids(gtids: GtidSet, uuids: Collection[str]) -> GtidSet:
-    """Return the transactions, tagged or not, that have one of `uuids`."""
-    return GtidSet({source: ranges for source, ranges in gtids.parts.items() if source.partition(":")[0] in uuids})
 
 
 def find_errant(survey: Survey, pod: str) -> GtidSet:

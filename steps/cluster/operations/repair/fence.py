@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from steps.cluster.operations.repair.errant import uuids_of
+from steps.clients.mysql.gtid import uuids_of
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.state.activity.load import MEMBER_ACTION
 from steps.cluster.state.restores.recovery import CHANNEL

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.error_numbers import cause_number
 from steps.cluster.model.operator.names import METADATA
 from steps.cluster.operations.repair.fence import ENABLE_SQL, FENCE
 from steps.core.errors import StepError
@@ -31,7 +32,7 @@ def try_write(address: str, router: Credentials) -> int:
             query(connection, "SET SESSION lock_wait_timeout = 3, sql_safe_updates = OFF")
             query(connection, f"UPDATE {METADATA}.routers SET router_name = router_name WHERE FALSE")
     except StepError as error:
-        return int(getattr(error.__cause__, "errno", 0) or -1)
+        return cause_number(error) or -1
     return 0
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from enum import Enum
 
-from steps.clients.mysql.gtid import GtidSet, describe_gtids
+from steps.clients.mysql.gtid import GtidSet, describe_gtids, uuids_of, with_uuids
 from steps.cluster.operations.repair import fence
-from steps.cluster.operations.repair.errant import find_errant, uuids_of, with_uuids
+from steps.cluster.operations.repair.errant import find_errant
 from steps.cluster.operations.repair.state import FORCING, Survey
 from steps.cluster.state.topology import OFFLINE, ONLINE
 from steps.core.text import join_names

@@ -12,14 +12,14 @@ from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.binlog.recent_commits import latest, read_recent_commits
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
-from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet, with_uuids
+from steps.clients.mysql.held_gtids import executed
 from steps.cluster.locks import multi_primary
 from steps.cluster.model.client import Kube
 from steps.cluster.model.move_record import last_move
 from steps.cluster.model.operator.registered import INSTANCES_SQL
 from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.cluster.model.standby_role import role_of
-from steps.cluster.operations.repair.errant import with_uuids
 from steps.cluster.operations.repair.fence import FENCE, as_standby
 from steps.cluster.operations.repair.lockout import LOCK_TIMEOUT, read_lockouts, try_write
 from steps.cluster.operations.repair.pods import judge_pod, node_problem
@@ -204,7 +204,7 @@ def read_status(connection: Connection, pods: Collection[str], write: Callable[[
     waits_for_space = commit_seconds > 1 and bool(query(connection, _DISK_WAS_FULL))
     status = Status(
         view=view,
-        executed=GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0]),
+        executed=executed(connection),
         received=GtidSet.parse(channels.get("group_replication_applier") or ""),
         uptime=int(query(connection, _UPTIME)[0][0]),
         group_name=variables.get("group_replication_group_name") or "",

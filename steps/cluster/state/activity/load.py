@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Connection, query
+from steps.clients.mysql.error_numbers import suppress_mysql
 from steps.cluster.state.operator.accounts import STEP_ACCOUNTS
 
 IDLE_SECONDS = 5
@@ -122,11 +123,6 @@ def query_load(connection: Connection, busy_sessions: Sequence[int]) -> Load:
 
 def query_unless_switching(connection: Connection, sql: str) -> list[tuple[Any, ...]] | None:
     """Return None during a switch with a timeout, in which the old primary answers only from performance_schema."""
-    import mysql.connector
-
-    try:
+    with suppress_mysql(_BLOCKED_BY_SWITCH):
         return query(connection, sql)
-    except mysql.connector.Error as error:
-        if error.errno != _BLOCKED_BY_SWITCH:
-            raise
-        return None
+    return None

@@ -16,6 +16,7 @@ from dataclasses import replace
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, quoted, session
+from steps.clients.mysql.error_numbers import LOGIN_DENIED, cause_number
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
 from steps.cluster.model.operator.names import METADATA, admin_secret, backup_secret, router_secret
 from steps.cluster.state.cluster_set import query_metadata, read_cluster_set
@@ -197,7 +198,7 @@ def _rejects(address: str, credentials: Credentials) -> bool:
         with session(address, SERVER_PORT, credentials):
             return False
     except StepError as error:
-        return getattr(error.__cause__, "errno", 0) == 1045
+        return cause_number(error) == LOGIN_DENIED
 
 
 def sql_command(namespace: str, pod: str, sql: str) -> str:

@@ -1,0 +1,26 @@
+"""Handles the errors of MySQL by their numbers."""
+
+from types import TracebackType
+
+LOGIN_DENIED = 1045
+UNKNOWN_SESSION = 1094
+
+
+class suppress_mysql:
+    """Like `contextlib.suppress`, for the driver's errors with the given numbers."""
+
+    def __init__(self, *numbers: int) -> None:
+        self._numbers = numbers
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> bool:
+        import mysql.connector
+
+        return isinstance(error, mysql.connector.Error) and error.errno in self._numbers
+
+
+def cause_number(error: BaseException) -> int:
+    """Return the number of the driver's error from which `session` has made a step error, or 0."""
+    return getattr(error.__cause__, "errno", 0) or 0
