@@ -81,7 +81,7 @@ soak: soak-programs ## Long and randomized tests
 soak-servers: soak-programs ## The unit and server tests of make soak (ARGS='-k binlog' selects)
 	@$(SOAK) -n $(or $(WORKERS),5) --dist loadgroup --no-loadscope-reorder --max-worker-restart 0 tests/unit tests/servers
 
-soak-scenarios: programs ## The scenarios of make soak
+soak-scenarios: soak-programs ## The scenarios of make soak
 	@$(SOAK) tests/scenarios 2>&1 | { trap '' INT; sed -u 's/^/scenarios | /'; }
 
 # These options count only on the command line, so that the environment cannot select a cluster or allow a drain.
