@@ -61,7 +61,6 @@ fields. `tiphys logs NAME` shows them in readable form. Alert on `"level": "erro
 | event | level | meaning |
 | --- | --- | --- |
 """
-_CLOSED = "Cannot be set through a webhook."
 
 
 def runbooks_page(manifests: Iterable[dict[str, Any]]) -> str:
@@ -193,8 +192,7 @@ def runbook_page(manifest: dict[str, Any]) -> str:
         closed = withheld(manifest)
         narrowed = NARROWED.get(manifest["metadata"]["name"], {})
         for p in parameters:
-            needs_note = p["name"] in closed and _CLOSED not in _meaning(p)
-            webhook_note = f" {_CLOSED}" if needs_note else ""
+            webhook_note = " Cannot be set through a webhook." if p["name"] in closed else ""
             if p["name"] in TARGETS and "value" in p:
                 webhook_note = " Required in webhook calls."
             if p["name"] in narrowed:

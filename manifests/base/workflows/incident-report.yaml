@@ -36,7 +36,7 @@ spec:
         description: If the group has no primary, how long to wait for one after collecting the evidence.
         value: "45"
       - name: operator-namespace
-        description: Namespace of the MySQL operator, whose log is read if that is allowed. Cannot be set through a webhook.
+        description: Namespace of the MySQL operator, whose log is read if that is allowed.
         value: mysql-operator
   artifactGC:
     strategy: Never

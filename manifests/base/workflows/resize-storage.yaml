@@ -31,7 +31,7 @@ spec:
         description: Restart a server if its claim reports FileSystemResizePending for this long. Most volume drivers grow the file system of a running server before that.
         value: "180"
       - name: allow-outage
-        description: Allow restarts in a cluster of one or two servers. With one server, the database is down during the restart. With two, it is down if either server fails during a restart. Cannot be set through a webhook.
+        description: Allow restarts in a cluster of one or two servers. With one server, the database is down during the restart. With two, it is down if either server fails during a restart.
         enum:
           - "true"
           - "false"

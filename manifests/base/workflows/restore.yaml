@@ -164,10 +164,10 @@ spec:
           - "false"
         value: "false"
       - name: from-bucket
-        description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read. Cannot be set through a webhook.
+        description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read.
         value: ''
       - name: from-namespace
-        description: Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled from that namespace, if there is one. Cannot be set through a webhook.
+        description: Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled from that namespace, if there is one.
         value: ''
       - name: cpu
         description: CPU request of each server in a new cluster, such as 2 or 500m.

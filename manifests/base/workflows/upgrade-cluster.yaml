@@ -47,7 +47,7 @@ spec:
           - "false"
         value: "true"
       - name: allow-outage
-        description: Allow restarts in a cluster of one or two servers. With one server, the database is down during the restart. With two, it is down if either server fails during a restart. Cannot be set through a webhook.
+        description: Allow restarts in a cluster of one or two servers. With one server, the database is down during the restart. With two, it is down if either server fails during a restart.
         enum:
           - "true"
           - "false"

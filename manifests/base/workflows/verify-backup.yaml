@@ -71,10 +71,10 @@ spec:
         description: Read at most this many MB of rows per second on the live cluster, for compare=source. 0 means no limit.
         value: "0"
       - name: from-bucket
-        description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read. Cannot be set through a webhook.
+        description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read.
         value: ''
       - name: from-namespace
-        description: Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled from that namespace, if there is one. Cannot be set through a webhook.
+        description: Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled from that namespace, if there is one.
         value: ''
   artifactGC:
     strategy: Never

@@ -17,15 +17,14 @@ _from_bucket = option(
     "--from-bucket",
     type=OBJECT_NAME,
     default=None,
-    help="Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read. Cannot "
-    "be set through a webhook.",
+    help="Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read.",
 )
 _from_namespace = option(
     "--from-namespace",
     type=NAMESPACE_NAME,
     default=None,
     help="Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled "
-    "from that namespace, if there is one. Cannot be set through a webhook.",
+    "from that namespace, if there is one.",
 )
 PARAMETERS = ("from-bucket", "from-namespace")
 

@@ -43,8 +43,7 @@ allow_restart_outage = option(
     type=click.BOOL,
     default=False,
     help="Allow restarts in a cluster of one or two servers. With one server, the database is down during "
-    "the restart. With two, it is down if either server fails during a restart. Cannot be set through "
-    "a webhook.",
+    "the restart. With two, it is down if either server fails during a restart.",
 )
 
 

@@ -81,7 +81,7 @@ class IncidentReportOptions(TargetOptions):
     operator_namespace: str = option_field(
         type=NAMESPACE_NAME,
         default=OPERATOR,
-        help="Namespace of the MySQL operator, whose log is read if that is allowed. Cannot be set through a webhook.",
+        help="Namespace of the MySQL operator, whose log is read if that is allowed.",
     )
 
 

@@ -101,8 +101,7 @@ class PruneBackupsOptions(TargetOptions):
         type=_OWNERS,
         default=None,
         help="Installations whose existing backups and binlogs of this cluster become ours, now and in later runs. "
-        "Specify the IDs that a dry run shows, separated by commas, or `unknown` for data that records no owner. "
-        "Cannot be set through a webhook.",
+        "Specify the IDs that a dry run shows, separated by commas, or `unknown` for data that records no owner.",
     )
     keep_hourly: int | None = _rule("Keep the newest backup of each hour, for this many hours.", 0)
 

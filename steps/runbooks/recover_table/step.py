@@ -81,7 +81,7 @@ replace_option = option(
     type=click.BOOL,
     default=False,
     help="Swap the recovered tables in, instead of copying them to a side schema. The old tables are kept in schemas "
-    "named SCHEMA__before_ID. Cannot be set through a webhook.",
+    "named SCHEMA__before_ID.",
 )
 
 

@@ -70,7 +70,7 @@ class SwitchPrimaryOptions(shared.RunOptions):
         default=None,
         help="Losses to accept, separated by commas. divergence: promote the member named in to although its "
         "transactions differ from the primary's. Clients then no longer see the rows that it lacks. "
-        f"{switching.LOSSES_HELP} Cannot be set through a webhook.",
+        f"{switching.LOSSES_HELP}",
     )
     off_node: str | None = option_field(
         type=NODE_NAME,

@@ -53,7 +53,7 @@ spec:
           - "false"
         value: "true"
       - name: adopt
-        description: Installations whose existing backups and binlogs of this cluster become ours, now and in later runs. Specify the IDs that a dry run shows, separated by commas, or `unknown` for data that records no owner. Cannot be set through a webhook.
+        description: Installations whose existing backups and binlogs of this cluster become ours, now and in later runs. Specify the IDs that a dry run shows, separated by commas, or `unknown` for data that records no owner.
         value: ''
       - name: keep-hourly
         description: Keep the newest backup of each hour, for this many hours. If empty, the value comes from the cluster's annotation, or is 0 if the annotation does not set it.

@@ -41,7 +41,7 @@ spec:
         description: Name of the backup to start from, or `latest` for the newest backup before the recovery target.
         value: latest
       - name: replace
-        description: Swap the recovered tables in, instead of copying them to a side schema. The old tables are kept in schemas named SCHEMA__before_ID. Cannot be set through a webhook.
+        description: Swap the recovered tables in, instead of copying them to a side schema. The old tables are kept in schemas named SCHEMA__before_ID.
         enum:
           - "true"
           - "false"
@@ -53,10 +53,10 @@ spec:
           - "false"
         value: "false"
       - name: from-bucket
-        description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read. Cannot be set through a webhook.
+        description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read.
         value: ''
       - name: from-namespace
-        description: Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled from that namespace, if there is one. Cannot be set through a webhook.
+        description: Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled from that namespace, if there is one.
         value: ''
   artifactGC:
     strategy: Never

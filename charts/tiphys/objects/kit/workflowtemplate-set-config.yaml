@@ -33,7 +33,7 @@ spec:
         description: Timeout in seconds for one member to restart for a static setting. 0 means the pod's grace period plus 600 s.
         value: "0"
       - name: allow-outage
-        description: Allow restarts in a cluster of one or two servers. With one server, the database is down during the restart. With two, it is down if either server fails during a restart. Cannot be set through a webhook.
+        description: Allow restarts in a cluster of one or two servers. With one server, the database is down during the restart. With two, it is down if either server fails during a restart.
         enum:
           - "true"
           - "false"
