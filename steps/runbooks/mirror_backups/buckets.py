@@ -1,6 +1,7 @@
 """The two sides of a mirror, and the copy of one object between them."""
 
 import hashlib
+import io
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
@@ -13,10 +14,13 @@ from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.inventory import server_time
 from steps.clients.s3.other_buckets import address_of
 from steps.clients.s3.retry import ObjectUnreadable, StorageFull, is_of_read
+from steps.clients.s3.signing import known_sha256
 from steps.core.errors import Refused, StepError
 
 BLOCK_BYTES = 1 << 20
-"""An object up to this size is copied in one conditional write. A larger one is streamed."""
+"""An object up to this size is copied in one conditional write. A larger one waits for a stream."""
+_SINGLE_PUT_BYTES = 24 << 20
+"""Up to this size, a stream holds the whole object. Each part of a larger one is hashed again for its signature."""
 
 
 class DamagedSource(StepError):
@@ -85,8 +89,7 @@ class Copier:
             self._streams.submit(self._stream, key, size, sha256).result()
             return
         if content is None:
-            with closing(ObjectStream(self._source, key)) as stream:
-                content = b"".join(_blocks(stream, size))
+            content = self._download(key, size)
         _require((len(content), hashlib.sha256(content).hexdigest()) == (size, sha256), key)
         self.put(key, content, matches_hash=True)
 
@@ -101,9 +104,21 @@ class Copier:
                 raise DamagedSource(f"{key} differs from its copy") from None
             self._mirror.put(key, content)
 
+    def _download(self, key: str, size: int) -> bytes:
+        buffer = io.BytesIO()  # Unlike `join`, it never holds the content twice.
+        with closing(ObjectStream(self._source, key)) as stream:
+            buffer.writelines(_blocks(stream, size))
+        return buffer.getvalue()
+
     def _stream(self, key: str, size: int, sha256: str) -> None:
         if self._mirror.keys(key).get(key, 0) >= size:
             _require(digest_of(self._mirror, key) == sha256, key)
+            return
+        if size <= _SINGLE_PUT_BYTES:
+            content = self._download(key, size)
+            _require(hashlib.sha256(content).hexdigest() == sha256, key)
+            with known_sha256(content, sha256):
+                self._mirror.put(key, content)
             return
         upload = Upload(self._mirror, key)
         try:

@@ -36,7 +36,7 @@ def edit(bucket, key, change):
 @pytest.mark.quick_cases("from_bucket")
 @pytest.mark.parametrize("direction", ["to_bucket", "from_bucket"])
 def test_copy_equals_the_source_which_is_only_read(site):
-    site.back_up(9 << 20)
+    site.back_up(25 << 20)
     site.made.add(100).add(size=2 << 20)
     Bundler(site.made.archive).write_missing()
     assert site.mirror(dry_run=True).copied == 1 and not site.copy.keys("")
@@ -78,8 +78,8 @@ def test_base_arrives_before_its_differential(site):
     assert site.listed() == [differential, base]
 
 
-@pytest.mark.quick_cases("large")
-@pytest.mark.parametrize("size", [100, 9 << 20], ids=["small", "large"])
+@pytest.mark.quick_cases("whole", "parts")
+@pytest.mark.parametrize("size", [100, 2 << 20, 25 << 20], ids=["small", "whole", "parts"])
 def test_file_with_a_wrong_hash_is_not_stored(site, size):
     good, bad = site.back_up(), site.back_up(size)
     site.source.put(f"backups/{bad}/rows.zst", bytes(size))
