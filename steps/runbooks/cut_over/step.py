@@ -24,7 +24,6 @@ from steps.cluster.model.policy.approval import ApprovalOutputs
 from steps.cluster.state.move_channel import read_status
 from steps.cluster.state.replication_wait import wait_until_applied
 from steps.core.advice import Risk, check_cluster, offer
-from steps.core.blocker import Blocker
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -35,6 +34,7 @@ from steps.core.text import wrapped
 from steps.core.threads import map_in_threads
 from steps.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
 from steps.migration.behavior import Behavior
+from steps.migration.blocker import Blocker
 from steps.migration.channel import Channel, open_channel
 from steps.migration.definitions import differences_of
 from steps.migration.ending import freeze, open_cluster, settle

@@ -60,7 +60,17 @@ def test_restore_is_skipped_for_damaged_files_or_mode_objects(spec: dict[str, An
 def test_outputs_are_global_and_steps_get_only_the_secrets_they_need(spec: dict[str, Any]) -> None:
     found = templates(spec)
     outputs = [o for t in found.values() for o in (t.get("outputs") or {}).get("parameters", []) if o.get("globalName")]
-    names = {"verdict", "backup", "report", "rto-seconds", "rpo-seconds", "comparison", "comparison-detail", "next"}
+    names = {
+        "verdict",
+        "backup",
+        "report",
+        "rto-seconds",
+        "rpo-seconds",
+        "comparison",
+        "comparison-detail",
+        "next",
+        "summary",
+    }
     assert {o["globalName"] for o in outputs} == names
     variables = {
         name: {variable["name"] for variable in template["container"]["env"]}

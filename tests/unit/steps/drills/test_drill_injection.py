@@ -107,6 +107,7 @@ def test_switch_interval_is_restored_if_the_drill_fails(monkeypatch: pytest.Monk
     threads = ("GroupSampler", "Heartbeat", "KillSwitch", "guarding_joins", "keeping_events")
     for name in (*checks, *queries, *threads, "Drill._make_ledger"):
         monkeypatch.setattr(f"steps.drills.run.{name}", MagicMock())
+    monkeypatch.setattr("steps.cluster.state.topology.Member.session", MagicMock())
     before, during = sys.getswitchinterval(), []
     drill = Drill(
         facts(), FaultContext(MagicMock(), "demo", MagicMock()), MagicMock(), DrillParameters(timeout_seconds=60.0)
