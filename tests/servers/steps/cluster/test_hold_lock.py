@@ -108,7 +108,7 @@ def test_drill_retries_a_concurrent_update_and_leaves_its_lock_to_the_exit_handl
 ) -> None:
     kube.create("pods", pod("demo-0", kube.namespace))
     # End the drill at its first MySQL connection, which it opens right after acquiring the lock.
-    monkeypatch.setattr("steps.drills.run.session", Mock(side_effect=StepError("access denied")))
+    monkeypatch.setattr("steps.cluster.state.topology.Member.session", Mock(side_effect=StepError("access denied")))
     context = FaultContext(kube, "demo", Credentials("root", "x"))
     with pytest.raises(StepError, match="access denied"):
         Drill(facts(), context, FAULTS["delete-pod"], DrillParameters()).measure()
