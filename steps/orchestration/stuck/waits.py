@@ -23,6 +23,11 @@ def awaited_locks(run: Object) -> set[str]:
     return of_steps | of_run
 
 
+def held_locks(run: Object) -> set[str]:
+    """Return Argo's keys of the locks that a run holds."""
+    return set() if is_over(run) else _locks(run, "holding")
+
+
 def _locks(run: Object, state: str) -> set[str]:
     keys = set()
     for kind in ("mutex", "semaphore"):
@@ -38,7 +43,7 @@ def why_waiting(run: Object, runs: Sequence[Object], lost: Sequence[LostStep]) -
     if name_of(run) in nodes and not is_over(run):
         return f"has a step on the lost node {nodes[name_of(run)]}"
     for key in sorted(awaited_locks(run)):
-        holders = [name_of(other) for other in runs if key in _locks(other, "holding") and not is_over(other)]
+        holders = [name_of(other) for other in runs if key in held_locks(other)]
         described = [f"{name} (its node {nodes[name]} is lost)" if name in nodes else name for name in holders]
         if described:
             return f"waits for the lock {key.rpartition('/')[2]}, held by {join_names(described)}"

@@ -5,11 +5,12 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import is_over, phase_of
+from steps.clients.kube.workflows import phase_of
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.locks.hold import HeldLock
 from steps.cluster.locks.record import SUSPENDED
 from steps.cluster.model.client import Kube
+from steps.orchestration.stuck.waits import held_locks
 from steps.runbooks.repair_cluster.runbook import RUNBOOK
 
 
@@ -18,9 +19,8 @@ def blocking_runs(kube: Kube, cluster: str, workflow: str) -> list[str]:
     suffix = f"/Mutex/{str(RUNBOOK.lock.run).format(cluster=cluster)}"
     messages = []
     for run in kube.all("workflows"):
-        held = (((run.get("status") or {}).get("synchronization") or {}).get("mutex") or {}).get("holding") or []
         name = name_of(run)
-        if name != workflow and not is_over(run) and any(each.get("mutex", "").endswith(suffix) for each in held):
+        if name != workflow and any(key.endswith(suffix) for key in held_locks(run)):
             messages.append(
                 f"{name} is changing {cluster}, and the repair waits until it ends. If the outage keeps it from "
                 f"ending, run: tiphys terminate {name} (reap rolls it back after the repair)"
