@@ -26,6 +26,7 @@ LOCKS = (
     " WHERE object_type = 'BACKUP LOCK' OR object_schema = 'bulk' OR object_name = 'tiphys.restore'"
 )
 BULK_MEGABYTES = 30
+CURES = ("repair-cluster", "rebuild-member")
 LONGEST_ADVICE = 4
 """The most runs that may lead from a diagnosis to the repair, each advised by the one before."""
 
@@ -81,14 +82,18 @@ def surviving(loss, subject, *, loses_primary=False, loses_archiver=False):
 
 
 def check_and_repair(subject):
-    """Follow one check's advice, and return whether the group is then healthy.
+    """Follow the advice of one check and of the runs that it leads to. Return whether the group is then healthy.
 
-    A server that has just returned does not know yet that it was expelled. The advice is then to check again.
+    A server that has just returned does not know yet that it was expelled. The advice is then to check again. If the
+    operator has added a member meanwhile, the server cannot rejoin, and the repair advises its rebuild.
     """
     platform = subject.platform
-    if repair := advised_repair(platform.run("check-cluster", cluster=subject.name), is_isolated=False):
-        print(f"\nFollowing {repair}")
-        platform.run_command(repair)
+    done = platform.run("check-cluster", cluster=subject.name)
+    for _ in range(LONGEST_ADVICE):
+        cures = [each for each in advice.loads(done.outputs.get("next", "")) if each.runbook in CURES]
+        if not cures:
+            break
+        done = follow(platform, cures[0].command(platform.namespace))
     # `wait_until_healthy` would delete the pod of a missing member, which Tiphys has not advised.
     return any(not pending_work(platform, subject.name) for _ in poll(30, interval=2))
 
@@ -117,21 +122,25 @@ def cut_during_schedule(loss, kube, name):
     loss.cut()
 
 
-def advised_repair(done, *, is_isolated=True):
+def advised_repair(done):
     """Return the first printed command for a repair. Manual advice has one that requires an isolated node."""
     for entry in advice.loads(done.outputs["next"]):
         namespace = done.workflow["metadata"]["namespace"]
         command = entry.command(namespace) if entry.runbook else entry.manual.rpartition("\n")[2]
-        if command.startswith("tiphys submit repair-cluster ") and (entry.runbook or is_isolated):
+        if command.startswith("tiphys submit repair-cluster "):
             return command
     return None
+
+
+def follow(platform, command):
+    print(f"\nFollowing {command}")
+    return platform.ended(platform.submit_command(command), PATIENCE_SECONDS)
 
 
 def follow_repairs(platform, repair):
     """Run an advised repair, and after a refusal the one that it advises. Return the last run."""
     for _ in range(LONGEST_ADVICE):
-        print(f"\nFollowing {repair}")
-        done = platform.ended(platform.submit_command(repair), PATIENCE_SECONDS)
+        done = follow(platform, repair)
         if done.phase == "Succeeded" or not (repair := advised_repair(done)):
             break
     return done
