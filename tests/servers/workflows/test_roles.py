@@ -345,6 +345,9 @@ def find_requests(file: Path) -> Iterator[tuple[str, str, str]]:
     """Yield the method, resource and remaining path of each request in a module."""
     module = str(file.relative_to(STEPS).with_suffix(""))
     for node in ast.walk(ast.parse(file.read_text())):
+        # The callers of this function have other accounts than the rest of its module.
+        if isinstance(node, ast.Call) and ast.unparse(node.func) == "create_once":
+            yield from [("POST", "workflows", ""), ("GET", "workflows", "x")]
         if not (isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute)):
             continue
         called, on = node.func.attr, ast.unparse(node.func.value)
