@@ -330,7 +330,9 @@ def test_serializable_sessions_and_open_transactions_need_acceptance(
         )
         with pytest.raises(Refused, match="open-transactions") as refused:
             change("multi-primary", accept="serializable-sessions")
-        assert "serializable-sessions" not in str(refused.value) and primaries(kube) == "demo-0"
+        reasons, _, hint = str(refused.value).partition(" (or set ")
+        assert "serializable-sessions" not in reasons and primaries(kube) == "demo-0"
+        assert hint == "accept=open-transactions,serializable-sessions)."
         query(late, "COMMIT")
         monkeypatch.setattr(topology_plan, "OPEN_SECONDS", 3600)
         done = change("multi-primary", accept="serializable-sessions")
