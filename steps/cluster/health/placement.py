@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
+from dataclasses import replace
 from typing import Any
 
 from steps.clients.kube.api import Object
@@ -12,11 +13,10 @@ from steps.clients.kube.pods import last_change, name_of
 from steps.clients.kube.scheduling import selector_matches
 from steps.cluster.health.finding import OK, WARNING, Finding, unknown
 from steps.cluster.locks import multi_primary as multi_primary_note
+from steps.cluster.locks.record import REAP_NOW
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.state.facts.values import Placement
 from steps.cluster.state.topology import Topology
-from steps.core.advice import Risk
-from steps.core.submission import submit
 
 ROLE_LABEL = "mysql.oracle.com/cluster-role"
 LABELS_SECONDS = 1200.0
@@ -126,11 +126,7 @@ def judge_notes(placement: Placement, multi_primary: bool = False) -> list[Findi
                 f"stale {summary}",
                 "no drill or runbook can start while the lock exists, and the changes of its run may not have been "
                 "undone",
-                advice=[
-                    submit(
-                        "reap-once", f"The run {owner} has left a lock. This finishes its rollback now.", Risk.DOWNTIME
-                    )
-                ],
+                advice=[replace(REAP_NOW, reason=f"The run {owner} has left a lock. This finishes its rollback now.")],
             )
         )
     return findings or [Finding("notes", OK, "no drill or runbook holds a lock")]

@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from steps.cluster.model.resource import Cluster
-from steps.core.advice import Advice
+from steps.core.advice import Advice, Risk
 
 ANNOTATION = "tiphys.dev/drill"
 """The InnoDBCluster annotation in which the lock is stored."""
@@ -16,7 +16,11 @@ SEEN_PRIMARY = "tiphys.dev/seen-primary"
 """Annotation with the primary seen by the last hourly health check. Locking the cluster removes the annotation."""
 WAITING_FOR, SUSPENDED = "waiting_for", "suspended"
 """Keys in a lock's state. See :mod:`steps.cluster.locks.waiting_rollback`."""
-REAP_NOW = Advice(reason="This rolls back the runs that have ended, and releases their locks.", runbook="reap-once")
+REAP_NOW = Advice(
+    reason="This rolls back the runs that have ended, and releases their locks.",
+    risk=Risk.DOWNTIME,  # A rollback can restart servers.
+    runbook="reap-once",
+)
 _STORED_KEYS = {"operation": "fault", "previous_state": "before"}
 
 
