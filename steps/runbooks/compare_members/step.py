@@ -21,7 +21,7 @@ from steps.cluster.model.credentials import root_credentials
 from steps.cluster.state.divergence import MemberComparison
 from steps.cluster.state.topology import DIFFERENT_ROWS, DifferentRows, Member, read_topology
 from steps.cluster.state.waiting import read_cluster
-from steps.core.advice import check_cluster
+from steps.core.advice import check_cluster, offer
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, FoundCritical, FoundWarning, Refused
 from steps.core.log import log, progress
@@ -87,6 +87,7 @@ def compare_members(options: CompareMembersOptions) -> CompareMembersOutputs:
     plan = f"{DRY_RUN} {plan}" if options.dry_run else plan
     log("plan-made", plan=plan, dry_run=options.dry_run)
     if options.dry_run:
+        offer(shared.resubmit("compare-members", options, "The dry run found no obstacle."))
         return CompareMembersOutputs("", "", "", plan, summary=plan)
 
     def store(annotations: dict[str, str | None]) -> None:

@@ -13,6 +13,7 @@ from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model import client
 from steps.cluster.state.topology import DIFFERENT_ROWS, read_topology
+from steps.core.advice import Risk, take_offered
 from steps.core.errors import BadParameters, FoundCritical, FoundWarning
 from steps.runbooks.compare_members import compare, step, tables, views
 from steps.runbooks.compare_members.applier_hold import applier_hold
@@ -143,6 +144,8 @@ def test_selection_and_dry_run(group, compared):
     assert compared(exclude="c.t").verdict == "equal"
     planned = compared(include="c.t", dry_run=True)
     assert "Compare 1 table on demo-0, demo-1, demo-2.\nc.t: about" in planned.plan and not planned.verdict
+    real_run = take_offered()[-1]
+    assert (real_run.risk, real_run.parameters["include"]) == (Risk.NONE, "c.t")
     with pytest.raises(BadParameters, match=r"c\.othre.*c\.other"):
         compared(include="c.t,c.othre")
 
