@@ -13,6 +13,7 @@ import math
 import re
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
+from functools import lru_cache
 from typing import Any
 
 from tiphys.local.engine.tokens import ExpressionError, MissingError, Token, tokenize, unquote
@@ -352,8 +353,15 @@ def evaluate(text: str, variables: Mapping[str, Any]) -> Any:
     Raises:
         ExpressionError: The expression has a syntax error, a type error or an undefined name.
     """
-    functions = FUNCTIONS | {name: value for name, value in variables.items() if callable(value)}
-    return Parser(text, functions).parse()(nested(variables))
+    own_functions = {name: value for name, value in variables.items() if callable(value)}
+    run = Parser(text, FUNCTIONS | own_functions).parse() if own_functions else _parse(text)
+    return run(nested(variables))
+
+
+@lru_cache(maxsize=1024)
+def _parse(text: str) -> Evaluate:
+    """Parse an expression only once, because every reconciliation of a workflow evaluates it again."""
+    return Parser(text).parse()
 
 
 def evaluate_bool(text: str, variables: Mapping[str, Any]) -> bool:
