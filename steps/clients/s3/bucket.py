@@ -122,6 +122,8 @@ class Bucket(Layered):
         except StepError as error:
             if http_status(error) != 412:
                 raise
+            # MinIO can close the connection after such a response without saying so. This drops the idle connections.
+            self.client.close()
             # An earlier attempt may have written this object before its response was lost, so compare the content.
             return self.get(key) == content
         return True

@@ -131,10 +131,10 @@ def test_doctor_accepts_the_bucket_and_leaves_nothing(service, bucket):
 
 
 def test_rejected_small_write_does_not_disturb_the_next_request(bucket, monkeypatch):
-    """The body of a small write is sent before the server can reject it."""
+    """The body is sent before the server can reject it. It takes many attempts to meet MinIO's closing connection."""
     monkeypatch.setattr("steps.clients.s3.retry.BACKOFF_SECONDS", ())
     bucket.put_new("taken", b"first")
-    for size in (1, SMALL_BYTES):
+    for size in (1, SMALL_BYTES) * 25:
         with pytest.raises(ObjectExists):
             bucket.put_new("taken", bytes(size))
         assert bucket.get("taken") == b"first"
