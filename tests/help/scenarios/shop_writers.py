@@ -28,6 +28,16 @@ def connect(platform, cluster, address=""):
     return session(address or topology(platform, cluster).primary.address, SERVER_PORT, credentials, read_timeout=120)
 
 
+def commit_with_tag(platform, cluster, statement):
+    """Run a statement, and return its GTID. A tag distinguishes it from the transactions of Routers and steps."""
+    tag = f"t{uuid.uuid4().hex[:8]}"
+    with connect(platform, cluster) as connection:
+        query(connection, f"SET gtid_next = 'AUTOMATIC:{tag}'")
+        query(connection, statement)
+        [(group,)] = query(connection, "SELECT @@group_replication_group_name")
+    return f"{group}:{tag}:1"
+
+
 class Shop:
     """A schema with one writer per table. The writers record when each row was sent and acknowledged."""
 

@@ -25,7 +25,7 @@ from tests.help.mysql.server_state import differences, read_state
 from tests.help.scenarios.busy_cluster import assert_event_runs, assert_no_write_is_lost, wait_for_writes
 from tests.help.scenarios.cluster_health import wait_until_healthy
 from tests.help.scenarios.platform_run import UNSYNCED, Platform, kill_server, wait_for
-from tests.help.scenarios.shop_writers import connect
+from tests.help.scenarios.shop_writers import commit_with_tag, connect
 from tests.help.waiting import eventually
 
 RUN_SECONDS = 900
@@ -130,10 +130,7 @@ class Site:
         return status_of(self.platform.kube.cluster(self.name))
 
     def commit(self, statement):
-        """Run a statement, and return its GTID. A tag distinguishes it from the Routers' transactions."""
-        tag = f"t{secrets.token_hex(4)}"
-        [(group,)] = self.sql(f"SET gtid_next = 'AUTOMATIC:{tag}'", statement, "SELECT @@group_replication_group_name")
-        return f"{group}:{tag}:1"
+        return commit_with_tag(self.platform, self.name, statement)
 
     def state(self):
         """Return the rows, definitions and accounts. An event is enabled at only one site, so its status is omitted."""

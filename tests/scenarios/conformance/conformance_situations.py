@@ -9,7 +9,6 @@ from dataclasses import dataclass, field
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.clients.mysql.held_gtids import executed
 from steps.cluster.model.operator.names import data_claim
 from steps.cluster.model.operator.resources import server_resources
 from steps.orchestration.standby.records import new_standby_id
@@ -19,7 +18,7 @@ from tests.help.local.platform import own_subnet
 from tests.help.mysql.moving_shop import open_shop, repeating, secret_of, source_server, sql
 from tests.help.s3.second_bucket import local_second_bucket
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
-from tests.help.scenarios.shop_writers import Shop, connect
+from tests.help.scenarios.shop_writers import Shop, commit_with_tag, connect
 from tests.scenarios.conformance.conformance_cluster import LEAKED_SESSIONS, Subject
 from tiphys.local.mysql.packages import find
 
@@ -72,14 +71,6 @@ def filled_table(subject):
     subject.shop.commit(f"CREATE TABLE {table} (id INT PRIMARY KEY)")
     subject.shop.commit(f"INSERT INTO {table} VALUES {VALUES}")
     return table
-
-
-def commit_mistake(subject, statement):
-    """Run a statement, and return its GTID."""
-    with connect(subject.platform, subject.name) as connection:
-        before = executed(connection)
-        query(connection, statement)
-        return str(executed(connection) - before)
 
 
 def back_up(subject):
@@ -185,7 +176,7 @@ def recover_table(subject, cleanup):
     back_up(subject)
     cleanup.callback(subject.shop.archive, "off")
     subject.shop.archive("on")
-    gtid = commit_mistake(subject, f"DROP TABLE {table}")
+    gtid = commit_with_tag(subject.platform, subject.name, f"DROP TABLE {table}")
     subject.shop.wait_until_archived()
     return Situation({"tables": table, "before-gtid": gtid, "replace": True}, has_all_rows(subject, table))
 
@@ -279,7 +270,7 @@ def set_resources(subject, _):
 
 def undo_transaction(subject, _):
     table = filled_table(subject)
-    gtid = commit_mistake(subject, f"DELETE FROM {table}")
+    gtid = commit_with_tag(subject.platform, subject.name, f"DELETE FROM {table}")
     return Situation({"gtid": gtid, "batch-rows": 100, "rows-per-second": 500}, has_all_rows(subject, table))
 
 
