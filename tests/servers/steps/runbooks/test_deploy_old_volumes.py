@@ -17,7 +17,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.old_server import OldServer
 from steps.cluster.operations.creation.old_volumes import OldVolumes, newest, refusal
-from steps.cluster.state.topology import Topology
+from steps.cluster.state.topology import Member, Topology
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.errors import Refused, Temporary
 from steps.runbooks.scale_cluster import step as scale
@@ -192,8 +192,9 @@ def test_group_is_stopped_only_if_the_operator_has_not_created_it(tmp_path) -> N
         eventually(lambda: run_sql(group[1], "SELECT 1 FROM mysql.user WHERE user = 'localroot'"))
         kube = cast(Kube, FakeKube(group))
         seen: Any = snapshot(first_host=3)
-        seen.topology.members = [SimpleNamespace(pod=pod) for pod in PODS]
-        seen.topology.primary = seen.topology.members[0]
+        roles = zip(PODS, ["PRIMARY", "SECONDARY"], strict=True)
+        members = tuple(Member(pod, pod, 3306, "ONLINE", role, "9.7.4", pod=pod) for pod, role in roles)
+        seen.topology = Topology("demo", expected=2, members=members, primary=members[0])
         for status, keeps_running in (({"createTime": "2026-01-01T00:00:00Z"}, True), ({}, False)):
             seen.cluster = Cluster(status=status)
             OldVolumes(kube, "demo", ROOT, PODS).adopt(seen)
