@@ -12,6 +12,7 @@ import yaml
 from click.testing import CliRunner
 
 from tests.help import PROJECT
+from tiphys.cli import cli
 from tiphys.commands.render import render
 from tiphys.rendering import Rendering, built, not_honoured
 from tiphys.yaml_text import as_yaml
@@ -91,6 +92,7 @@ def test_every_module_builds_an_object_of_its_name() -> None:
 
 
 def test_committed_manifests_match_the_rendered_output() -> None:
+    CliRunner().invoke(cli, ["--help"])  # Click adds -h at the first call, which `tiphys render` has made by then.
     rendering = Rendering.of_project(PROJECT / "manifests" / "base")
     assert rendering.differences() == []
     assert not_honoured(rendering.objects) == []
