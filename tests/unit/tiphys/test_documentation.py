@@ -198,7 +198,7 @@ def test_commands_and_their_options_exist(page: Path) -> None:
         while isinstance(command, click.Group) and rest and not rest[0].startswith("-"):
             command = command.get_command(click.Context(command), rest.pop(0))
         assert command, words
-        options = command.get_params(click.Context(command))
+        options = command.get_params(click.Context(command, **cli.context_settings))
         known = {name for option in options for name in option.opts + option.secondary_opts}
         assert {word.partition("=")[0] for word in rest if word.startswith("-")} <= known, words
 
@@ -251,19 +251,21 @@ def test_files_that_the_architecture_names_exist():
     assert paths and [path for path in paths if not (PROJECT / path).exists()] == []
 
 
+def has_string(source: str, text: str) -> bool:
+    """Return whether a string of a module contains `text`. Parsing is slow, so first look for the words."""
+    if not all(word in source for word in re.findall(r"\w+", text)):
+        return False
+    constants = [node.value for node in ast.walk(ast.parse(source)) if isinstance(node, ast.Constant)]
+    return any(isinstance(value, str) and text in value for value in constants)
+
+
 def test_messages_quoted_in_troubleshooting_exist_in_the_source() -> None:
-    strings = "\n".join(
-        node.value
-        for path in FILES
-        if path.suffix == ".py" and path.relative_to(PROJECT).parts[0] in {"steps", "tiphys"}
-        for node in ast.walk(ast.parse(path.read_text()))
-        if isinstance(node, ast.Constant) and isinstance(node.value, str)
-    )
     first_cells = re.findall(r"^\| (.+?) \|", (PROJECT / "docs" / "troubleshooting.md").read_text(), re.MULTILINE)
     quotes = {quote for cell in first_cells for quote in re.findall(r"`([^`]+)`", cell)}
     quotes.discard("too many open files")  # This message comes from the operating system, not from Tiphys.
-    assert quotes
-    assert [quote for quote in sorted(quotes) if any(part.strip() not in strings for part in quote.split("..."))] == []
+    parts = {part.strip() for quote in quotes for part in quote.split("...")}
+    sources = [path.read_text() for folder in ("steps", "tiphys") for path in (PROJECT / folder).rglob("*.py")]
+    assert parts and [part for part in sorted(parts) if not any(has_string(each, part) for each in sources)] == []
 
 
 def test_architecture_example_is_taken_from_the_source() -> None:

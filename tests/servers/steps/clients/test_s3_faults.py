@@ -386,7 +386,8 @@ def test_documented_policy_is_sufficient_and_minimal(
         bucket.close()
 
 
-def test_server_checks_the_known_digest_and_other_content_is_hashed(direct: Bucket) -> None:
+def test_server_checks_the_known_digest_and_other_content_is_hashed(direct: Bucket, monkeypatch) -> None:
+    monkeypatch.setattr(retry, "BACKOFF_SECONDS", ())
     with known_sha256(CONTENT, hashlib.sha256(b"other").hexdigest()):
         with pytest.raises(StepError, match="XAmzContentSHA256Mismatch"):
             direct.put("x", CONTENT)

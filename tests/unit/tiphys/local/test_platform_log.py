@@ -16,7 +16,8 @@ def test_events_are_named_noun_verb() -> None:
     names = [
         ast.literal_eval(call.args[0])
         for path in Path(tiphys.local.__file__).parent.rglob("*.py")
-        for call in ast.walk(ast.parse(path.read_text()))
+        if "log." in (source := path.read_text())
+        for call in ast.walk(ast.parse(source))
         if isinstance(call, ast.Call)
         and isinstance(call.func, ast.Attribute)
         and call.func.attr in LEVELS
