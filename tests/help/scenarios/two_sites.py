@@ -158,12 +158,19 @@ class Write(NamedTuple):
     site: Site
 
 
+class FailedWrite(NamedTuple):
+    sent: float
+    failed: float
+    site: Site
+
+
 class TwoSites:
     """The application fails over by itself. In addition, one client for each site keeps trying to write there."""
 
     def __init__(self, primary, standby):
         self.primary, self.standby = primary, standby
         self.writes = []
+        self._failures = []
         self._password = secrets.token_hex()
         self._numbers = itertools.count()
         self._switches = 0
@@ -179,6 +186,7 @@ class TwoSites:
                 execute(connection, f"INSERT INTO probes VALUES ({number})")
                 self.writes.append(Write(sent, time.time(), number, site))
         except mysql.connector.Error as error:
+            self._failures.append(FailedWrite(sent, time.time(), site))
             return error.errno
         return 0
 
@@ -229,8 +237,22 @@ class TwoSites:
 
     def pauses(self):
         """Return the time from the last write at one site to the first at the other, for each change of the site."""
+        return [after.sent - before.acknowledged for before, after in self._site_changes()]
+
+    def refused_seconds(self):
+        """Return the time from the old site's first failed write to the new site's last one, in the last switch.
+
+        This is a lower bound of the downtime. A pause also includes the gaps between attempts, which grow under load.
+        """
+        before, after = self._site_changes()[-1]
+        failures = [each for each in self._failures if before.sent < each.sent < after.sent]
+        first = min(each.failed for each in failures if each.site is before.site)
+        last = max(each.sent for each in failures if each.site is after.site)
+        return last - first
+
+    def _site_changes(self):
         pairs = itertools.pairwise(sorted(self.writes))
-        return [after.sent - before.acknowledged for before, after in pairs if before.site is not after.site]
+        return [(before, after) for before, after in pairs if before.site is not after.site]
 
     def _check(self):
         assert len(self.pauses()) == self._switches and all(each > 0 for each in self.pauses()), self.pauses()

@@ -41,7 +41,7 @@ def test_switch_there_and_back(new_sites):
             assert not sites.standby.sql(EVENTS)
             reported = sites.switch()
             print(f"Reported {reported} s without writes, and the clients saw {sites.pauses()[-1]:.1f} s.")
-            assert reported == pytest.approx(sites.pauses()[-1], abs=1)
+            assert sites.refused_seconds() <= reported <= sites.pauses()[-1] + 1
             assert sites.primary.sql(EVENTS) == [("nightly",), ("tick",)]
             assert sites.primary.sql(EVENTS.replace("ENABLED", "DISABLED")) == [("retired",)]
     sites.primary.fails("demote-cluster", "was used in an earlier switch", to=used_id)
