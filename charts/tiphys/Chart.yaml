@@ -1,7 +1,7 @@
 # Rendered by `tiphys render` from the source of manifests/base; do not change this file.
 apiVersion: v2
 name: tiphys
-appVersion: "0.8.0"
+appVersion: "0.9.0"
 description: MySQL InnoDB Cluster runbooks for Argo Workflows
 keywords:
   - mysql
@@ -11,4 +11,4 @@ keywords:
 sources:
   - https://github.com/tiphys/tiphys
 type: application
-version: "0.8.0"
+version: "0.9.0"

@@ -293,7 +293,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -450,7 +450,7 @@ spec:
                 optional: true
           - name: TIPHYS_RUNBOOK
             value: check-cluster
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"
@@ -631,7 +631,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -654,7 +654,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: check-cluster
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"
@@ -715,7 +715,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -734,7 +734,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"

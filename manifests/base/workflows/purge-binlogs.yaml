@@ -109,7 +109,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -244,7 +244,7 @@ spec:
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: purge-binlogs
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"
@@ -344,7 +344,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -367,7 +367,7 @@ spec:
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: purge-binlogs
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"
@@ -576,7 +576,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -599,7 +599,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: purge-binlogs
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"
@@ -662,7 +662,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -681,7 +681,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"

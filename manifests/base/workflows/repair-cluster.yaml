@@ -111,7 +111,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -236,7 +236,7 @@ spec:
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: repair-cluster
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"
@@ -336,7 +336,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -471,7 +471,7 @@ spec:
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: repair-cluster
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"
@@ -561,7 +561,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -584,7 +584,7 @@ spec:
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: repair-cluster
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"
@@ -745,7 +745,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -764,7 +764,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"
@@ -914,7 +914,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -937,7 +937,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: repair-cluster
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"
@@ -1001,7 +1001,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -1020,7 +1020,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"

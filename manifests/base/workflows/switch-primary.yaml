@@ -170,7 +170,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -203,7 +203,7 @@ spec:
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: switch-primary
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "2"
@@ -330,7 +330,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -349,7 +349,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"
@@ -420,7 +420,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -443,7 +443,7 @@ spec:
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: switch-primary
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"
@@ -669,7 +669,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -692,7 +692,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: switch-primary
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"
@@ -761,7 +761,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.8.0"
+            value: "0.9.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -780,7 +780,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.8.0
+        image: ghcr.io/tiphys/step:0.9.0
         resources:
           limits:
             cpu: "1"

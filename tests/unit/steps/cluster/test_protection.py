@@ -117,7 +117,7 @@ def retried(minutes_since_approval: float, run_minutes: float, can_ask: str = "t
         protection.RUN_SECONDS: f"{60 * run_minutes:f}",
         protection.CAN_ASK: can_ask,
         "TIPHYS_WORKFLOW": "run-1",
-        "TIPHYS_TEMPLATE_VERSION": "0.8.0",
+        "TIPHYS_TEMPLATE_VERSION": "0.9.0",
     }
 
 
