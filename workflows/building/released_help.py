@@ -65,4 +65,10 @@ RELEASED_HELP = {
     "tiphys_mirrors_failing": "Mirrors that are behind, stopped or have a damaged source.",
     "tiphys_standby_lag_seconds": "Largest age of a standby's data beyond its delay.",
     "tiphys_standbys_failing": "Standbys that are behind, stopped or diverged.",
+    "tiphys_cluster_verified_timestamp_seconds": (
+        "Time of the last full PASS of a backup in the bucket, as a Unix timestamp. 0 if there is none, -1 if unknown."
+    ),
+    "tiphys_cluster_verification_failed_timestamp_seconds": (
+        "Time of the last FAIL of a backup in the bucket, as a Unix timestamp. 0 if there is none, -1 if unknown."
+    ),
 }
