@@ -269,6 +269,7 @@
     tiphys.dev/unfinished: An annotation on a Secret of `create-database` until MySQL has its password.
     tiphys.dev/rotated-by: An annotation on a Secret with the run of `rotate-credentials` that last changed its password.
     tiphys.dev/removed-ORDINAL: An annotation for a server that `scale-cluster` has checked and removed.
+    tiphys.dev/unconfigured-ORDINAL: An annotation for an added or rebuilt server, until it has the members' settings.
     tiphys.dev/update-strategy: An annotation with the StatefulSet's original update strategy, during an upgrade.
     tiphys.dev/created-by: An annotation with the run whose restore created the cluster.
     tiphys.dev/like: An annotation with the cluster whose spec was copied.

@@ -3,13 +3,10 @@
 from hera.workflows import Parameter, Step, Steps, WorkflowTemplate
 
 from steps.runbooks.create_standby.step import create_standby, plan_standby
-from steps.runbooks.deploy_cluster.step import deploy_cluster
-from steps.runbooks.restore.find_backup import find_backup
-from steps.runbooks.restore.step import restore
 from workflows.building.containers import call, container, output_of
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import READING
-from workflows.restore import SIZE, creation_template
+from workflows.restore import SIZE, creation_template, restore_parameters
 
 DESCRIPTION = """\
 Restores a new cluster, and keeps it following the binlog archive of `from-cluster` or a mirror of it. Applications can
@@ -22,7 +19,7 @@ _OF_NEW_CLUSTER = ("servers", "version", "mycnf", "storage", "environment", "dri
 
 
 def build() -> WorkflowTemplate:
-    of_restore = {each.name: each for each in workflow_parameters([restore, find_backup, deploy_cluster])}
+    of_restore = restore_parameters()
     last = (*_OF_NEW_CLUSTER, *SIZE)
     parameters = [each for each in workflow_parameters([plan_standby]) if each.name not in last]
     parameters += [of_restore[name] for name in last]

@@ -15,7 +15,8 @@ when all members are ONLINE, all Routers are ready, and every member has receive
 For production, set `memory` or `profile=production`. The buffer pool, the redo log and the caches are then derived
 from the memory. `dry-run` shows the InnoDBCluster without creating it.
 
-You can run it again at any time. It never removes servers or Routers; use *Scale cluster* for that.
+You can run it again at any time. Omitted counts keep the cluster's size. It never removes servers or Routers; use
+*Scale cluster* for that.
 
 If volumes of an earlier cluster with this name exist, their data is reused. If one volume has transactions that the
 others lack, those are copied first. If several volumes have such transactions, nothing starts until you choose one.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import Container, Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import EnvVar
+from hera.workflows.models import Parameter as ParameterModel
 
 from steps.backups.restoring.stored_request import VARIABLE
 from steps.runbooks.deploy_cluster.step import deploy_cluster
@@ -54,7 +55,7 @@ def build() -> WorkflowTemplate:
 
     If `create` is set, a run deploys a cluster with the backup's version and settings before it restores the data.
     """
-    parameters = {each.name: each for each in workflow_parameters([restore, find_backup, deploy_cluster])}
+    parameters = restore_parameters()
     form = grouped(
         [parameters[name] for name in dict.fromkeys([*FIRST, *parameters]) if name not in ("grow-to", "chosen", *LAST)],
         {
@@ -78,6 +79,12 @@ def build() -> WorkflowTemplate:
             Step(name="create-and-restore", template=create.name, when=CREATE)
             call(restore, restore_container, when=EXISTING, values={**_GROW_TO, "chosen": ""})
     return template
+
+
+def restore_parameters() -> dict[str, ParameterModel]:
+    """Return the parameters of a restore by name. Unlike those of deploy-cluster, its counts have defaults."""
+    own = {each.name: each for each in workflow_parameters([restore, find_backup])}
+    return own | {each.name: each for each in workflow_parameters([deploy_cluster]) if each.name not in own}
 
 
 def creation_template(fixed: dict[str, str]) -> tuple[Steps, Container]:

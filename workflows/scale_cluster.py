@@ -12,6 +12,8 @@ DESCRIPTION = """\
 Changes the number of servers and Routers of a cluster, one server at a time. If the primary is to be removed, another
 member becomes the primary first, which stops writes for about half a second.
 
+If an earlier run ended before a new server got the members' settings, this run copies them, even without counts.
+
 The run holds the cluster lock. It is refused if it would break the quorum, or while a drill or another runbook is
 active. `dry-run` only shows the plan.
 """

@@ -25,6 +25,10 @@ rules:
   - apiGroups: [""]
     resources: ["pods"]
     verbs: ["list"]
+  # The plan names the volumes that a scale-down has left, which keep the previous passwords.
+  - apiGroups: [""]
+    resources: ["persistentvolumeclaims"]
+    verbs: ["list"]
   # The Routers are evicted, so that disruption budgets apply.
   - apiGroups: [""]
     resources: ["pods/eviction"]

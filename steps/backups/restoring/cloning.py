@@ -16,9 +16,11 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.policy.declared import may_be_on
 from steps.cluster.model.spec import gitops
+from steps.cluster.model.unconfigured import unconfigured_servers
 from steps.cluster.operations.creation.cloned_servers import ClonedServers
 from steps.cluster.operations.creation.old_volumes import MOST_SERVERS, leftover_claims
 from steps.cluster.operations.join_guard import guarding_joins
+from steps.cluster.operations.new_servers import configure_server, growth_patch
 from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot, wait_until
 from steps.core import polling
@@ -109,13 +111,17 @@ def grow(kube: Kube, cluster: str, primary: Target, servers: int, load_seconds: 
     Raises:
         TimedOut: The servers did not join in time. Each is allowed `load_seconds` plus `JOIN_SECONDS`.
     """
-    if kube.cluster(cluster).server_count == 1 < servers:
+    resource = kube.cluster(cluster)
+    if resource.server_count == 1 < servers:
         with primary.session() as connection:
             purge_binary_logs(connection)
-        patch = {"spec": {"instances": servers}}
+        patch = growth_patch(resource, servers)
         gitops.announce(kube.patch_cluster(cluster, patch), patch["spec"])
         log("cluster-changed", cluster=cluster, patch=patch)
-    return wait_for_members(kube, cluster, primary.credentials, load_seconds).topology.online
+    joined = wait_for_members(kube, cluster, primary.credentials, load_seconds)
+    for pod in unconfigured_servers(joined.cluster):
+        configure_server(kube, joined.topology, pod, primary.credentials)
+    return joined.topology.online
 
 
 def wait_for_members(kube: Kube, cluster: str, credentials: Credentials, load_seconds: float) -> ClusterSnapshot:

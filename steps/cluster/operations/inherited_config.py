@@ -20,6 +20,7 @@ from steps.clients.mysql.connection import (
 )
 from steps.clients.mysql.option_file import same_value
 from steps.cluster.health.config_drift import PER_MEMBER
+from steps.cluster.operations import partial_revokes
 from steps.cluster.operations.local_changes import READ_ONLY_SECONDS, accepting_local_changes
 from steps.cluster.state.facts.read_servers import PERSISTED_SQL, SETTINGS_SQL
 from steps.cluster.state.topology import Member, Topology
@@ -59,6 +60,15 @@ def inherit_configuration(topology: Topology, pod: str, credentials: Credentials
             is_in_effect = all(same_value(value, each.running.get(name, "")) for each in theirs)
             with _reporting(pod, f"SET PERSIST {name}"):
                 _persist(server, pod, name, value, at_once=is_in_effect)
+
+
+def copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials) -> None:
+    """Enable `partial_revokes` on a new member if the primary has it, or else another member, so that grants agree."""
+    new = topology.member_in_pod(pod)
+    others = [each for each in topology.online_with_address if each.pod != pod]
+    source = max(others, key=lambda each: each.is_primary, default=None)
+    if new and source and partial_revokes.is_enabled(source.address, credentials):
+        partial_revokes.enable(new.address, credentials)
 
 
 def _read(member: Member, credentials: Credentials) -> _Configuration:

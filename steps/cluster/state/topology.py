@@ -16,6 +16,7 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import address_of, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, close, connect, query, session
+from steps.clients.mysql.error_numbers import LOGIN_DENIED
 from steps.clients.mysql.tls import NOT_VERIFIED
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
@@ -38,6 +39,10 @@ QUEUES_SQL = (
     "SELECT member_id, count_transactions_in_queue, count_transactions_remote_in_applier_queue"
     " FROM performance_schema.replication_group_member_stats"
 )
+
+
+class LoginDenied(str):
+    """The error message of a server that responds, but rejects the password (error 1045)."""
 
 
 @dataclass(frozen=True)
@@ -122,7 +127,7 @@ class Topology:
         primary: The single ONLINE primary that more than half of the group reports, or None.
         quorum: Whether more than half of the members report the same view, and most members in that view are reachable.
         views: Each server's own view, by pod name.
-        unreachable: The error for each pod that did not report a view.
+        unreachable: The error for each pod that did not report a view. It may be a `LoginDenied`.
         different_rows: The pods in which compare-members has found rows that differ from the primary's.
     """
 
@@ -373,7 +378,8 @@ def read_views(
         except (mysql.connector.Error, OSError) as error:
             if isinstance(error, mysql.connector.Error) and error.errno == NOT_VERIFIED:
                 rejections[pod] = str(error.msg)
-            return f"{type(error).__name__}: {error}"
+            message = f"{type(error).__name__}: {error}"
+            return LoginDenied(message) if getattr(error, "errno", None) == LOGIN_DENIED else message
 
     if not addresses:
         return {}, {}

@@ -10,12 +10,14 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.health.events import check_events
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, advice_of
 from steps.cluster.health.members import judge_saturation
+from steps.cluster.health.new_servers import judge_new_servers
 from steps.cluster.health.servers import judge_full_members, read_full_members
 from steps.cluster.health.stalls.cures import Cures
 from steps.cluster.health.stalls.findings import judge_sessions, judge_shortages
 from steps.cluster.health.stalls.routers import check_routers
 from steps.cluster.health.storage import new_volume_advice
 from steps.cluster.model.client import Kube
+from steps.cluster.model.unconfigured import unconfigured_servers
 from steps.cluster.operations.repair.plan import Request, make_plan
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.operations.repair.survey import Surveyor
@@ -122,6 +124,9 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
     to_rebuild = {each.parameters.get("member") for each in advice_of(cluster.name, diverged)}
     if plan.is_running:
         plan = replace(plan, actions=tuple(each for each in plan.actions if not group.is_futile(each, to_rebuild)))
+    new_servers = judge_new_servers(cluster, snapshot.topology)
+    completion = advice_of(cluster.name, new_servers)
+    for_outsider = group.outsider_advice(survey, plan, resources, namespace)
     # Each cure needs those before it. For example, a password can be changed only in a group that accepts writes.
     stages = (
         advice_of(cluster.name, obstacles[:1]),
@@ -129,10 +134,10 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
         advice_of(cluster.name, [*secret, *lockouts][:1]),
         advice_of(cluster.name, clones),
         advice_of(cluster.name, diverged),
-        group.outsider_advice(survey, plan, resources, namespace),
+        group.with_completion(for_outsider, completion, unconfigured_servers(cluster), survey, plan),
         new_volume_advice(cluster, resources.deleted_claims, plan.source, "A deleted claim needs a rebuild."),
     )
-    found = [*obstacles, *lockouts, *bypassed_secret, *clones, *diverged]
+    found = [*obstacles, *lockouts, *bypassed_secret, *clones, *diverged, *new_servers]
     found += startup if has_data else []
     found += [*sessions.warnings, *resources.warnings, *causes.broken_channels(survey), *events]
     return Diagnosis(found, next(filter(None, stages), []), errant, comparison, sessions.members)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import replace
 
 from steps.clients.mysql.gtid import with_uuids
+from steps.cluster.model.unconfigured import ADDED
 from steps.cluster.operations.repair import fence
 from steps.cluster.operations.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan, replaced, unfenced
 from steps.cluster.operations.repair.state import Survey
@@ -131,6 +132,23 @@ def outsider_advice(survey: Survey, plan: Plan, resources: Resources, namespace:
         reason = f"{join_names(joining)} is catching up with the group."
         return [wait_then_check("Wait until it is ONLINE", reason, survey.cluster, namespace)]
     return []
+
+
+def with_completion(
+    advice: list[Advice], completion: Sequence[Advice], recorded: Mapping[str, str], survey: Survey, plan: Plan
+) -> list[Advice]:
+    """Correct `outsider_advice` if its server was added but has never joined, so that a rebuild cannot help.
+
+    Args:
+        completion: The runs that complete or remove the `recorded` servers.
+    """
+    pod = plan.outsiders[0].pod if plan.outsiders else ""
+    has_joined = any(pod in status.registered.values() for status in survey.servers.values())
+    if not completion or recorded.get(pod) != ADDED or has_joined:
+        return advice
+    if survey.pods[pod].denies_login:  # The completing run renews the password.
+        return list(completion)
+    return [*(each for each in advice if each.risk is not Risk.DATA_LOSS and not each.is_wait), *completion]
 
 
 def rebuild_advice(cluster: str, outsider: Outsider) -> Advice:

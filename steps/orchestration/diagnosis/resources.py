@@ -89,7 +89,8 @@ def read_resources(kube: Kube, cluster: Cluster, credentials: Credentials, surve
         if log.has_conflict:
             found.conflicting.append(name)
         if status is None:
-            _explain_absence(found, cluster, pod, volume, log, now)
+            denies_login = name in survey.pods and survey.pods[name].denies_login
+            _explain_absence(found, cluster, pod, volume, log, now, denies_login)
         elif status.waits_for_space and not volume.disk_bytes:
             # The volume's size is unknown if this step may not run df. check-cluster may.
             seen = f"a commit on {name} waits for disk space"
@@ -148,7 +149,7 @@ def _read_server_log(kube: Kube, pod: Object, now: datetime, *, is_needed: bool)
 
 
 def _explain_absence(
-    found: Resources, cluster: Cluster, pod: Object, volume: Volume, log: _ServerLog, now: datetime
+    found: Resources, cluster: Cluster, pod: Object, volume: Volume, log: _ServerLog, now: datetime, denies_login: bool
 ) -> None:
     """Record why a server does not respond."""
     name = name_of(pod)
@@ -159,7 +160,7 @@ def _explain_absence(
     has_failed = bool(log.last_exit.get("exitCode"))
     errors = (log.errors or []) if has_failed and not lacks_permission else []
     is_damaged = any(map(DAMAGED.search, errors))
-    reason = why_absent(pod, now, "InnoDB cannot read its data files" if is_damaged else "")
+    reason = why_absent(pod, now, "InnoDB cannot read its data files" if is_damaged else "", denies_login)
     if reason:
         found.absent[name] = reason
     if is_on_lost_node(pod):

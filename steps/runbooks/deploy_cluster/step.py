@@ -28,6 +28,7 @@ from steps.cluster.model.spec.build import describe_size
 from steps.cluster.model.spec.containers import server_memory
 from steps.cluster.model.spec.creation import create_cluster, creation_warnings, plan_cluster
 from steps.cluster.model.spec.innodbcluster import (
+    DEFAULT_REQUEST,
     KEEP,
     SETTINGS,
     VERSION,
@@ -37,7 +38,9 @@ from steps.cluster.model.spec.innodbcluster import (
     drills_of,
     even_count_warning,
 )
+from steps.cluster.model.spec.merge import merge_specs
 from steps.cluster.model.spec.secrets import without_secrets
+from steps.cluster.model.unconfigured import unconfigured_servers
 from steps.cluster.operations.creation.old_volumes import (
     OldVolumes,
     claim_of,
@@ -47,6 +50,7 @@ from steps.cluster.operations.creation.old_volumes import (
 )
 from steps.cluster.operations.creation.rejection import rejection_error
 from steps.cluster.operations.creation.startup import StartupWatch, explaining_startup
+from steps.cluster.operations.new_servers import JoiningServers, advising_completion, configure_server, growth_patch
 from steps.cluster.operations.write_check import prove_write
 from steps.cluster.state.cluster_set import cluster_set_of
 from steps.cluster.state.operator.accounts import revoke_foreign_access
@@ -72,9 +76,17 @@ _EFFECTS = {"created": "was created", "changed": "was changed", "unchanged": "ne
 
 @dataclass(frozen=True, kw_only=True)
 class DeployOptions(TargetOptions):
-    servers: int = option_field(spec_options.servers)
-    routers: int = option_field(
-        type=click.IntRange(0, 9), default=2, help="Number of MySQL Routers, which clients connect to."
+    servers: int | None = option_field(
+        type=click.IntRange(1, 9),
+        default=None,
+        help="Number of MySQL servers. An odd number is recommended. If empty, an existing cluster keeps its number, "
+        f"and a new one gets {DEFAULT_REQUEST.servers}.",
+    )
+    routers: int | None = option_field(
+        type=click.IntRange(0, 9),
+        default=None,
+        help="Number of MySQL Routers, which clients connect to. If empty, an existing cluster keeps its number, and a "
+        f"new one gets {DEFAULT_REQUEST.routers}.",
     )
     version: str | None = option_field(
         type=VERSION,
@@ -130,8 +142,14 @@ class DeployOptions(TargetOptions):
     profile: str | None = option_field(spec_options.profile)
     dry_run: bool = option_field(shared.dry_run)
 
-    def request(self) -> ClusterRequest:
-        return spec_options.request_of(self)
+    def request(self, existing: Cluster | None = None) -> ClusterRequest:
+        """Return the requested cluster. An omitted count is that of `existing`, or else the default."""
+        request = spec_options.request_of(self)
+        if existing and self.servers is None:
+            request = replace(request, servers=existing.server_count)
+        if existing and self.routers is None:
+            request = replace(request, routers=existing.router_count)
+        return request
 
 
 @dataclass(frozen=True)
@@ -186,7 +204,7 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         kube, cluster = self.kube, self.cluster
         started = now()
         existing = kube.find_cluster(cluster)
-        request = self.options.request()
+        request = self.options.request(existing)
         earlier = None if self._is_part_of_restore else find_earlier(kube, cluster, existing, request)
         request = _guarded_if_new(kube, cluster, existing, earlier.request if earlier else request)
         servers = request.servers
@@ -207,6 +225,7 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         if existing:
             patch = _allowed_difference(kube, existing, request, earlier).patch
             actions = _describe_patch(patch)
+            actions += [f"give {pod} the members' settings" for pod in unconfigured_servers(existing)]
             if request.profile and not _is_created_by_this_run(existing):
                 warnings.append(f"{cluster} exists, and a profile applies only to a new cluster")
         else:
@@ -240,22 +259,25 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         git_change = gitops.announce(found.existing, found.patch.get("spec", {})) if found.existing else ""
         self.result = replace(self.result, change=change, git_change=git_change)
         # `resource` is first read here, because a new cluster did not exist before.
-        old = self.old = OldVolumes.of(kube, self.resource, self.credentials, servers)
+        joining = JoiningServers(kube, self.resource, self.credentials, servers)
+        self.old = joining.old
         startup = StartupWatch(kube, cluster)
 
         def unmet(snapshot: ClusterSnapshot) -> str:
             startup.check()
             missing = snapshot.missing(servers, routers)
-            return "; ".join(filter(None, [old.adopt(snapshot), missing]))
+            return "; ".join(filter(None, [joining.assist(snapshot), missing]))
 
         goal = f"{cluster}: {servers} members ONLINE, {routers} Routers ready"
         try:
-            with explaining_startup(kube, cluster):
+            with advising_completion(kube, cluster, self.credentials, None), explaining_startup(kube, cluster):
                 self.ready = wait_until(kube, cluster, self.credentials, unmet, what=goal, deadline=found.deadline)
         except ClusterRejected as error:
             raise rejection_error(kube, self.resource) from error
         if self.ready.pending.reasons():  # A member is ONLINE before the operator has added it to the metadata.
             read_settled_cluster(kube, cluster, self.credentials, seconds=min(OPERATOR_SECONDS, found.deadline - now()))
+        for pod in unconfigured_servers(self.ready.cluster):
+            configure_server(kube, self.ready.topology, pod, self.credentials)
 
     def verify(self, found: _Found) -> None:
         assert self.ready is not None
@@ -333,7 +355,10 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest, earlier:
     if not difference.patch:
         log("cluster-unchanged", cluster=cluster)
         return "created" if is_new else "unchanged"
-    kube.patch_cluster(cluster, difference.patch, resource_version=existing.resource_version)
+    patch = difference.patch
+    if existing.is_initialized and request.servers > existing.server_count:
+        patch = merge_specs(patch, growth_patch(existing, request.servers))
+    kube.patch_cluster(cluster, patch, resource_version=existing.resource_version)
     log("cluster-changed", cluster=cluster, patch=difference.patch)
     return "created" if is_new else "changed"
 

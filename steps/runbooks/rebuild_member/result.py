@@ -13,7 +13,6 @@ from steps.clients.mysql.gtid import describe_gtids
 from steps.clients.mysql.held_gtids import held_gtids
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator.registered import INSTANCES_SQL
-from steps.cluster.operations import partial_revokes
 from steps.cluster.operations.creation.cloned_servers import ClonedServers
 from steps.cluster.operations.creation.old_volumes import claim_of
 from steps.cluster.operations.restarts.rejoin import why_not_rejoined
@@ -101,16 +100,6 @@ def wait_for_member(
     return wait_until(
         kube, cluster, credentials, unmet, what=goal, deadline=now() + seconds, interval=LOOK_SECONDS, advice=advice
     ).topology
-
-
-def copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials) -> None:
-    """Enable `partial_revokes` on the member if it is enabled on the primary.
-
-    The member lost its persisted variables together with its old volume.
-    """
-    primary, member = _primary_and_member(topology, pod)
-    if partial_revokes.is_enabled(primary.address, credentials):
-        partial_revokes.enable(member.address, credentials)
 
 
 def verify(topology: Topology, pod: str, credentials: Credentials) -> MemberComparison:

@@ -12,9 +12,11 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.locks.record import SUSPENDED
 from steps.cluster.locks.waiting_rollback import after_rebuild
 from steps.cluster.model import options as shared
+from steps.cluster.model.client import CLUSTERS
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import ApprovalOutputs
-from steps.cluster.operations.inherited_config import inherit_configuration
+from steps.cluster.model.unconfigured import REBUILT, unconfigured_annotation
+from steps.cluster.operations.new_servers import configure_server
 from steps.cluster.state.topology import Topology, read_topology
 from steps.core.advice import Advice
 from steps.core.declare import option, option_field, parameter, step
@@ -184,8 +186,7 @@ class _Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
             seconds=self.seconds,
             clone=Clone(self.kube, self.credentials, found.pod, self.donor, state.get("unsound") or ()),
         )
-        inherit_configuration(self.topology, found.pod, self.credentials)
-        result.copy_partial_revokes(self.topology, found.pod, self.credentials)
+        configure_server(self.kube, self.topology, found.pod, self.credentials)
 
     def verify(self, found: _Found) -> None:
         assert self.topology is not None
@@ -252,6 +253,7 @@ class _Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
         old_uuid = facts.server_uuid or earlier.server_uuid
         losses = list(rules.losses(facts).values())
         self.held.save({"server_uuid": old_uuid, "losses": losses, "donor": facts.donor, "unsound": facts.unsound})
+        self.kube.annotate(CLUSTERS, self.cluster, {unconfigured_annotation(found.pod): REBUILT})
         volume.delete(self.kube, self.cluster, found.pod, self.claim_uid)
 
 

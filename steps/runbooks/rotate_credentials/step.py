@@ -16,6 +16,7 @@ from steps.cluster.model.application_account import read_accounts
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import new_password
+from steps.cluster.operations.creation.old_volumes import kept_claims
 from steps.cluster.state.operator.accounts import ARCHIVER, account_for
 from steps.cluster.state.primary import primary_session
 from steps.cluster.state.topology import read_topology
@@ -148,6 +149,7 @@ class _RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutpu
         if reasons:
             return Plan(refusals=reasons, advice=advice)
         warnings = [f"{absent} will keep the previous passwords until ONLINE again."] if absent else []
+        warnings += _kept_volume_warnings(self.kube, self.resource) if OPERATOR in accounts else []
         actions = [rules.describe(rotation, action, routers) for rotation, action in chosen]
         log("plan-made", plan="\n".join(numbered(actions)), dry_run=self.dry_run)
         scope = [phrase for rotation, action in chosen for phrase in rules.scope(rotation, action, routers)]
@@ -254,6 +256,14 @@ class _RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutpu
 def rotate_credentials(options: RotateCredentialsOptions) -> RotateCredentialsOutputs:
     """Change the passwords of root, the operator and the Routers. MySQL accepts both passwords during the change."""
     return _RotateCredentials(options).run()
+
+
+def _kept_volume_warnings(kube: Kube, cluster: Cluster) -> list[str]:
+    return [
+        f"The unused volume {claim} keeps the previous passwords. Its server can rejoin if you add it with "
+        "scale-cluster, but not if you raise spec.instances yourself."
+        for claim in kept_claims(kube, cluster)
+    ]
 
 
 def _members_missing(snapshot: ClusterSnapshot) -> str:

@@ -18,9 +18,9 @@ class Action:
     """One action of a scaling plan.
 
     Attributes:
-        kind: set-routers, add-server, move-primary, remove-server or delete-claim.
+        kind: set-routers, configure-server, add-server, move-primary, remove-server or delete-claim.
         count: Number of servers or Routers after the action.
-        pod: The pod that is added, removed or made the primary. For delete-claim, the name of the claim.
+        pod: The pod that the action concerns. For delete-claim, the name of the claim.
     """
 
     kind: str
@@ -31,6 +31,8 @@ class Action:
         match self.kind:
             case "set-routers":
                 return f"set the number of Routers to {self.count}"
+            case "configure-server":
+                return f"wait for server {self.pod}, and give it the members' settings"
             case "add-server":
                 return f"add server {self.pod} ({self.count} in total)"
             case "move-primary":
@@ -62,6 +64,7 @@ class CurrentSize:
         queued: Applier queue length by member ID. Needed only if the primary is removed.
         unchecked: Claims whose data is not known to be on other members. Those of earlier servers are never deleted.
         unsound: Why a member must not become the primary, by pod name. Needed only if the primary is removed.
+        unconfigured: The pods that an earlier run has left without the other members' settings.
     """
 
     servers: int
@@ -73,6 +76,7 @@ class CurrentSize:
     unchecked: Sequence[str] = ()
     unsound: Mapping[str, str] = field(default_factory=dict)
     namespace: str = ""
+    unconfigured: Sequence[str] = ()
 
 
 def describe(scale_plan: Plan, *, dry_run: bool) -> str:
@@ -100,7 +104,7 @@ def plan(  # noqa: C901
     Args:
         servers: Target number of servers, or None for no change.
         routers: Target number of Routers, or None for no change.
-        allow_outage: Allow removing the last Router, or removing servers while some members are not ONLINE.
+        allow_outage: Allow removing the last Router, or removing an ONLINE server while others are not ONLINE.
         delete_claims: Also delete the claims of servers beyond the target number, including those from earlier runs.
     """
     cluster, topology = current.topology.cluster, current.topology
@@ -126,9 +130,14 @@ def plan(  # noqa: C901
         warnings.append(f"not all members are ONLINE ({topology.summary()}); the new servers are added anyway")
     if routers is not None and routers != current.routers:
         actions.append(Action("set-routers", routers))
+    removed = [pod_name(cluster, ordinal) for ordinal in range(target, current.servers)]
+    # A server that cannot join must not hold up a removal, or a run that changes only the Routers.
+    waits_for_joins = not removed and (servers is not None or routers is None)
+    for pod in current.unconfigured:
+        if pod not in removed and (waits_for_joins or pod in topology.online_pods):
+            actions.append(Action("configure-server", current.servers, pod))
     for count in range(current.servers + 1, target + 1):
         actions.append(Action("add-server", count, pod_name(cluster, count - 1)))
-    removed = [pod_name(cluster, ordinal) for ordinal in range(target, current.servers)]
     if removed and topology.primary and topology.primary.pod in removed:
         new_primary = next_primary(topology, [*removed, *current.unsound], current.weights, current.queued)
         remaining = [member.pod for member in topology.secondaries if member.pod not in removed]
@@ -156,14 +165,15 @@ def plan(  # noqa: C901
 def _removal_refusals(current: CurrentSize, target: int, allow_outage: bool) -> list[str]:
     """Return the reasons to refuse scaling down to `target` servers, such as a member that is not ONLINE."""
     topology = current.topology
-    if topology.online < current.servers and not allow_outage:
+    remaining = {pod_name(topology.cluster, ordinal) for ordinal in range(target)}
+    removes_online_member = bool(topology.online_pods - remaining)
+    if removes_online_member and topology.online < current.servers and not allow_outage:
         return [
             (
                 f"not all members are ONLINE ({topology.summary()}), so removing one now leaves the group one failure "
                 "from losing its quorum. Repair them first (see check-cluster), or set allow-outage=true"
             )
         ]
-    remaining = {pod_name(topology.cluster, ordinal) for ordinal in range(target)}
     online = [member for member in topology.online_members if member.pod in remaining]
     unreachable = [member for member in topology.members if not member.is_online and member.pod in remaining]
     if len(online) <= len(unreachable):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import secrets
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -19,18 +20,17 @@ from steps.cluster.model import options as shared
 from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.spec import gitops
 from steps.cluster.model.spec.innodbcluster import pod_name
-from steps.cluster.operations import partial_revokes
-from steps.cluster.operations.creation.cloned_servers import ClonedServers
-from steps.cluster.operations.creation.old_volumes import OldVolumes, claim_of
+from steps.cluster.model.unconfigured import unconfigured_annotation, unconfigured_servers
+from steps.cluster.operations.creation.old_volumes import claim_of
 from steps.cluster.operations.election import applier_queues, election_weights
-from steps.cluster.operations.inherited_config import inherit_configuration
+from steps.cluster.operations.new_servers import JoiningServers, advising_completion, configure_server, growth_patch
 from steps.cluster.operations.restarts.set_primary import move_primary
 from steps.cluster.operations.restarts.soundness import unsound_members
 from steps.cluster.operations.switching import rules as switching
 from steps.cluster.operations.switching.candidates import ranked_pods, unready_members, unready_refusals
 from steps.cluster.operations.switching.pending import pending_action
 from steps.cluster.operations.switching.rules import SwitchRules
-from steps.cluster.state.topology import Member, Topology
+from steps.cluster.state.topology import Member
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster, wait_until
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
@@ -46,6 +46,7 @@ from steps.runbooks.scale_cluster.runbook import RUNBOOK
 
 NAME = RUNBOOK.name
 MEMBER_ACTIONS = ("add-server", "move-primary", "remove-server")
+_Wait = Callable[[Callable[[ClusterSnapshot], str], str], ClusterSnapshot]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -72,7 +73,7 @@ class ScaleClusterOptions(TargetOptions):
     allow_outage: bool = option_field(
         type=click.BOOL,
         default=False,
-        help="Allow removing servers while some members are not ONLINE, or removing the last Router. The quorum "
+        help="Allow removing an ONLINE server while others are not ONLINE, or removing the last Router. The quorum "
         "is always kept.",
     )
     dry_run: bool = option_field(shared.dry_run)
@@ -128,7 +129,7 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     def plan(self) -> Plan[_Found]:
         options = self.options
         servers, routers = options.servers, options.routers
-        if servers is None and routers is None:
+        if servers is None and routers is None and not (unconfigured_servers(self.resource) or self.interrupted):
             raise BadParameters("Specify servers, routers or both.")
         current = self._current_size(self.snapshot, servers)
         scaling = plan(
@@ -153,10 +154,6 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     def apply(self, found: _Found) -> None:
         actions = found.scaling.actions
         try:
-            may_have_grown = (self.options.servers or 0) >= self.resource.server_count
-            if self.interrupted and may_have_grown:  # The earlier attempt may have ended just after a server joined.
-                newest = pod_name(self.cluster, self.resource.server_count - 1)
-                inherit_configuration(self.snapshot.topology, newest, self.credentials)
             for number, action in enumerate(actions, start=1):
                 log("action-started", number=number, of=len(actions), what=str(action))
                 if action.kind == "remove-server":
@@ -165,7 +162,8 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
                 if action.kind == "move-primary":
                     self._move_primary(action.pod)
                     continue
-                apply_action(self.kube, self.cluster, self.credentials, action, self.options.timeout_seconds)
+                with self._advising(action):
+                    apply_action(self.kube, self.cluster, self.credentials, action, self.options.timeout_seconds)
                 with self._history_store.updating() as history:
                     history.actions.append(str(action))
         except BaseException:
@@ -190,6 +188,11 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
             git_change=found.git_change,
         )
 
+    def _advising(self, action: Action) -> AbstractContextManager[None]:
+        if action.kind in ("add-server", "configure-server"):
+            return advising_completion(self.kube, self.cluster, self.credentials, self.options.servers)
+        return nullcontext()
+
     def _current_size(self, snapshot: ClusterSnapshot, servers: int | None) -> CurrentSize:
         """Return the input for a plan. It includes the data for an election if the primary is to be removed."""
         cluster, topology = snapshot.cluster, snapshot.topology
@@ -201,6 +204,7 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
             claims=list(claims),
             unchecked=[name for name, uid in claims.items() if records.get(removal.checked_annotation(name)) != uid],
             namespace=self.options.namespace,
+            unconfigured=list(unconfigured_servers(cluster)),
         )
         removed = [pod_name(self.cluster, ordinal) for ordinal in range(servers or current.servers, current.servers)]
         if topology.primary is None or topology.primary.pod not in removed:
@@ -290,7 +294,7 @@ def scale_cluster(options: ScaleClusterOptions) -> ScaleClusterOutputs:
 
     Servers are added or removed one at a time. A new server must be ONLINE, and a removed one must have left the group,
     before the next change. If the primary is to be removed, another member becomes the primary first. Changes that
-    would break the quorum are refused.
+    would break the quorum are refused. A server that an earlier run has left without the members' settings gets them.
     """
     return _ScaleCluster(options).run()
 
@@ -326,25 +330,17 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
             wait(lambda snapshot: _routers_unmet(snapshot, action.count), goal)
         case "add-server":
             kube.annotate(CLUSTERS, cluster, {removal.checked_annotation(action.pod): None})
-            kube.patch_cluster(cluster, {"spec": {"instances": action.count}})
-            old = OldVolumes.of(kube, kube.cluster(cluster), credentials, action.count)
-            cloned = ClonedServers(kube, credentials)
-
-            def unmet(snapshot: ClusterSnapshot) -> str:
-                cloned.replace_forgotten(snapshot)
-                missing = _join_unmet(snapshot, action.pod)
-                return "; ".join(filter(None, [old.adopt(snapshot), missing])) if missing else ""
-
-            goal = f"{cluster}: server {action.pod} ONLINE"
-            joined = wait(unmet, goal)
-            inherit_configuration(joined.topology, action.pod, credentials)
-            _copy_partial_revokes(joined.topology, action.pod, credentials)
+            kube.patch_cluster(cluster, growth_patch(kube.cluster(cluster), action.count))
+            _complete_server(kube, cluster, credentials, action, wait)
+        case "configure-server":
+            _complete_server(kube, cluster, credentials, action, wait)
         case "move-primary":
             move_primary(kube, cluster, action.pod, credentials)
         case "remove-server":
             kube.patch_cluster(cluster, {"spec": {"instances": action.count}})
             goal = f"{cluster}: server {action.pod} removed"
             wait(lambda snapshot: _removal_unmet(snapshot, action.pod, action.count), goal)
+            kube.annotate(CLUSTERS, cluster, {unconfigured_annotation(action.pod): None})
         case "delete-claim":
             try:
                 kube.delete("persistentvolumeclaims", action.pod)
@@ -356,6 +352,18 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
             wait_until(
                 kube, cluster, credentials, lambda _: _claim_unmet(kube, action.pod), what=goal, deadline=deadline
             )
+
+
+def _complete_server(kube: Kube, cluster: str, credentials: Credentials, action: Action, wait: _Wait) -> None:
+    """Wait until a recorded server has joined, and configure it."""
+    joining = JoiningServers(kube, kube.cluster(cluster), credentials, action.count)
+
+    def unmet(snapshot: ClusterSnapshot) -> str:
+        missing = _join_unmet(snapshot, action.pod)
+        return "; ".join(filter(None, [joining.assist(snapshot), missing])) if missing else ""
+
+    joined = wait(unmet, f"{cluster}: server {action.pod} ONLINE")
+    configure_server(kube, joined.topology, action.pod, credentials)
 
 
 def _require_count(snapshot: ClusterSnapshot, action: Action) -> None:
@@ -373,13 +381,6 @@ def _require_count(snapshot: ClusterSnapshot, action: Action) -> None:
         f"'{action}', {f'probably by {manager}' if manager else 'by another client'}. Make the change in the "
         f"cluster's manifest, or {pause} and run {NAME} again."
     )
-
-
-def _copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials) -> None:
-    """Enable `partial_revokes` on a new member if it is enabled on the primary, so that grants behave the same."""
-    primary, added = topology.primary, topology.member_in_pod(pod)
-    if primary and added and partial_revokes.is_enabled(primary.address, credentials):
-        partial_revokes.enable(added.address, credentials)
 
 
 def _routers_unmet(snapshot: ClusterSnapshot, count: int) -> str:

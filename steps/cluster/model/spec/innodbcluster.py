@@ -75,7 +75,7 @@ class ClusterRequest:
 
 
 DEFAULT_REQUEST = ClusterRequest(servers=3, routers=2)
-"""The defaults of deploy-cluster's parameters."""
+"""The defaults for a new cluster."""
 
 
 def secret_name(cluster: str) -> str:

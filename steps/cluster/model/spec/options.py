@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import fields
+from dataclasses import fields, replace
 
 import click
 
-from steps.cluster.model.spec.innodbcluster import QUANTITY, ClusterRequest
+from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, QUANTITY, ClusterRequest
 from steps.core.declare import option
 from steps.core.parameters import Text
 
@@ -49,4 +49,4 @@ profile = option(
 def request_of(options: object) -> ClusterRequest:
     """Return the cluster that the options of a step request. Options that it lacks have their defaults."""
     values = {each.name: getattr(options, each.name, None) for each in fields(ClusterRequest)}
-    return ClusterRequest(**{name: value for name, value in values.items() if value is not None})
+    return replace(DEFAULT_REQUEST, **{name: value for name, value in values.items() if value is not None})

@@ -15,6 +15,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
+from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import claim_name, pod_name
@@ -23,7 +24,7 @@ from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.documents import lookup
-from steps.core.errors import Refused
+from steps.core.errors import Refused, Temporary
 from steps.core.log import log
 
 MOST_SERVERS = 9
@@ -53,6 +54,12 @@ def earlier_claims(kube: Kube, cluster: str, existing: Cluster | None) -> list[O
         return claims
     created = existing["metadata"]["creationTimestamp"]
     return [claim for claim in claims if claim["metadata"]["creationTimestamp"] < created]
+
+
+def kept_claims(kube: Kube, cluster: Cluster) -> list[str]:
+    """Return the claims that a scale-down has left."""
+    used = {claim_name(cluster.name, ordinal) for ordinal in range(cluster.server_count)}
+    return [name_of(claim) for claim in _claims(kube, cluster.name, MOST_SERVERS) if name_of(claim) not in used]
 
 
 def servers_for(claims: Sequence[Object]) -> int:
@@ -118,7 +125,7 @@ def refusal(
         for pod in overwritten
     ]
     return Refused(
-        f"The volumes of the earlier cluster contain different data: {'; '.join(differences)}. {why}The operator "
+        f"The volumes contain different data: {'; '.join(differences)}. {why}The operator "
         f"would clone {source} over {', '.join(overwritten)}, so it was not given access. Save the data that would "
         f"be lost: kubectl exec {option} {overwritten[0]} -c mysql -- mysqldump --user={USER} --all-databases. Then "
         f"delete the volume: {'; '.join(delete_commands)}. Then run this step again."
@@ -264,6 +271,35 @@ class OldVolumes:
                 log("transaction-copy-failed", pod=pod, source=source, error=error)
                 self.not_copied.add(pod)
         return f"copying transactions from {source} to {', '.join(copying)}" if copying else ""
+
+
+def renew_operator_password(kube: Kube, snapshot: ClusterSnapshot, pod: str, root: Credentials) -> None:
+    """Let the operator log in to a server whose volume has missed a rotation since it was removed from this group.
+
+    The server gets the other passwords when it catches up. Unlike an adopted server, it must keep its metadata, because
+    the transactions that it lacks change those tables.
+
+    Raises:
+        Refused: The server has transactions that the group lacks.
+    """
+    primary = snapshot.topology.primary
+    if primary is None or snapshot.topology.member_in_pod(pod):
+        return
+    operator = operator_login(kube, snapshot.cluster.name, root)
+    server = OldServer(kube, pod, server_addresses(snapshot.servers).get(pod, ""))
+    source = OldServer(kube, primary.pod, primary.address)
+    if server.accepts_login(operator) is not False or not source.accepts_login(operator):
+        return
+    try:
+        own, group = (GtidSet.parse(each.state()[0]) for each in (server, source))
+    except Temporary:
+        return  # A server on a new volume has no accounts yet.
+    if not own & group:
+        return  # The server has never been a member, so the operator's sidecar is still creating its accounts.
+    if errant := own - group:
+        raise refusal({(primary.pod, pod): str(errant)}, primary.pod, [pod], kube.namespace)
+    server.set_password(operator)
+    log("volume-adopted", pod=pod, what="passwords from before a rotation")
 
 
 def _stop_group(members: Sequence[OldServer], snapshot: ClusterSnapshot) -> str:

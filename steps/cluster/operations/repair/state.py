@@ -110,6 +110,7 @@ class Pod:
         stopped: Whether a kubelet that is in contact with the API server reports that mysqld is not running.
         changing: Whether mysqld is starting, restarting or shutting down, so that its state will soon be different.
         stuck: Whether the pod has terminated, and only the operator's finalizers keep it from being replaced.
+        denies_login: Whether the server responds with error 1045.
     """
 
     uid: str = ""
@@ -119,6 +120,7 @@ class Pod:
     changing: bool = False
     terminating: bool = False
     stuck: bool = False
+    denies_login: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -12,6 +12,7 @@ from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.binlog.recent_commits import latest, read_recent_commits
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.error_numbers import LOGIN_DENIED, cause_number
 from steps.clients.mysql.gtid import GtidSet, with_uuids
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster.locks import multi_primary
@@ -30,7 +31,7 @@ from steps.cluster.state.divergence import compare_members
 from steps.cluster.state.facts.outage import REJECTING_SQL, STUCK_SECONDS
 from steps.cluster.state.login import router_login
 from steps.cluster.state.move_channel import CHANNEL as MOVE_CHANNEL
-from steps.cluster.state.topology import ONLINE, Member, Topology, query_view
+from steps.cluster.state.topology import ONLINE, LoginDenied, Member, Topology, query_view
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.threads import map_in_threads
 
@@ -111,7 +112,9 @@ class Surveyor:
         answers = dict(zip(names, map_in_threads(lambda name: self._ask(name, pods), names), strict=True))
         for name, answer in answers.items():
             if isinstance(answer, str) and answer:
-                pods[name] = replace(pods[name], detail=f"{pods[name].detail}; {answer}", stopped=False)
+                detail = f"{pods[name].detail}; {answer}"
+                denies_login = isinstance(answer, LoginDenied)
+                pods[name] = replace(pods[name], detail=detail, stopped=False, denies_login=denies_login)
         survey = Survey(
             cluster=self.cluster,
             pods=pods,
@@ -146,7 +149,8 @@ class Surveyor:
         except Refused:
             raise
         except StepError as error:
-            return str(error).rstrip(".")
+            message = str(error).rstrip(".")
+            return LoginDenied(message) if cause_number(error) == LOGIN_DENIED else message
 
     def _with_comparisons(self, survey: Survey) -> Survey:
         servers = {pod: status for pod, status in survey.servers.items() if status.registered}

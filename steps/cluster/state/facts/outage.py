@@ -21,8 +21,8 @@ from steps.clients.kube.pods import abandoning_finalizers, conditions, has_condi
 from steps.clients.mysql.connection import Credentials, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
-from steps.cluster.model.spec.innodbcluster import pod_name
-from steps.cluster.state.topology import Topology, executed_gtids, server_addresses
+from steps.cluster.model.spec.innodbcluster import claim_name, pod_name
+from steps.cluster.state.topology import LoginDenied, Topology, executed_gtids, server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import Advice
 from steps.core.documents import lookup
@@ -118,7 +118,7 @@ def explain_outage(
     for name in sorted({*expected, *pods} - set(topology.views)):
         if name not in pods:
             stopped[name] = f"the pod {name} does not exist"
-        elif reason := _why_cut_off(pods[name]):
+        elif reason := _why_cut_off(pods[name], isinstance(topology.unreachable.get(name), LoginDenied)):
             cut_off[name] = reason
         elif reason := _why_stopped(pods[name], now, (causes or {}).get(name, "")):
             stopped[name] = reason
@@ -133,19 +133,23 @@ def explain_outage(
     return Outage((f"the quorum is lost, with only {', '.join(survivors)} left in the group", *absent))
 
 
-def why_absent(pod: Object, now: datetime, cause: str = "") -> str:
+def why_absent(pod: Object, now: datetime, cause: str = "", denies_login: bool = False) -> str:
     """Describe a server that does not respond and needs help. Return "" if it may still start."""
-    return _why_cut_off(pod) or _why_stopped(pod, now, cause)
+    return _why_cut_off(pod, denies_login) or _why_stopped(pod, now, cause)
 
 
-def _why_cut_off(pod: Object) -> str:
-    """Describe a server that does not respond but might still be running. Return "" for any other server."""
+def _why_cut_off(pod: Object, denies_login: bool) -> str:
+    """Describe a server that cannot be queried but might still be running. Return "" for any other server."""
     name = name_of(pod)
     if is_on_lost_node(pod):
         return f"{name} is on the node {lookup(pod, 'spec', 'nodeName')}, which is unreachable"
-    if has_condition(pod, "ContainersReady") and not is_terminating(pod):
-        return f"{name} is running but does not respond, so it hangs or is cut off from the network"
-    return ""
+    if not has_condition(pod, "ContainersReady") or is_terminating(pod):
+        return ""
+    if denies_login:
+        cluster, _, ordinal = name.rpartition("-")
+        claim = claim_name(cluster, int(ordinal))
+        return f"{name} is running but denies the login (error 1045), so its volume {claim} may have old passwords"
+    return f"{name} is running but does not respond, so it hangs or is cut off from the network"
 
 
 def _why_stopped(pod: Object, now: datetime, cause: str = "") -> str:

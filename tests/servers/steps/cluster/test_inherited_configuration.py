@@ -3,7 +3,9 @@
 import pytest
 
 from steps.cluster.health.config_drift import judge_components
+from steps.cluster.model.unconfigured import ADDED, unconfigured_annotation, unconfigured_servers
 from steps.cluster.operations.inherited_config import inherit_configuration
+from steps.cluster.operations.new_servers import configure_server
 from steps.cluster.state.facts.read_servers import PERSISTED_SQL, read_servers
 from steps.cluster.state.topology import read_topology, server_addresses
 from tests.help.backups.binlogs import sql
@@ -53,3 +55,14 @@ def test_new_member_gets_what_the_others_agree_on(own_group, kube):
     assert not added & {"max_connections", "group_replication_member_weight", "offline_mode"}
     unchanged = "SELECT @@super_read_only, @@global.sort_buffer_size, LOCATE(@@server_uuid, @@gtid_executed)"
     assert sql(new, unchanged) == [(1, 262144, 0)]
+
+
+def test_unconfigured_primary_is_not_a_source_of_settings(own_group, kube):
+    configured, _, promoted = own_group
+    sql(configured, "SET PERSIST time_zone = '+09:00', partial_revokes = ON")
+    sql(promoted, PROMOTE)
+    kube.annotate("innodbclusters", "demo", {unconfigured_annotation(pod): ADDED for pod in ("demo-1", "demo-2")})
+    for pod in ("demo-1", "demo-2"):
+        configure_server(kube, read_topology(kube, "demo"), pod, ROOT)
+    assert [sql(each, "SELECT @@global.time_zone, @@partial_revokes") for each in own_group] == [[("+09:00", 1)]] * 3
+    assert unconfigured_servers(kube.cluster("demo")) == {}

@@ -219,13 +219,14 @@ def test_scale_cluster_adopts_a_server_added_on_an_old_volume(monkeypatch: pytes
         {"metadata": {"name": f"datadir-demo-{n}", "creationTimestamp": created}}
         for n, created in enumerate(["2026-02-01T00:00:00Z", "2026-01-01T00:00:00Z"])
     ]
-    found = {"metadata": {"name": "demo", "creationTimestamp": "2026-02-01T00:00:00Z"}, "spec": {"instances": 1}}
+    found = Cluster(metadata={"name": "demo", "creationTimestamp": "2026-02-01T00:00:00Z"}, spec={"instances": 1})
     kube = SimpleNamespace(namespace="x", patch_cluster=lambda *_: None, all=lambda _: claims, cluster=lambda _: found)
     kube.annotate = kube.patch_cluster
     group = Topology("demo", expected=1)
-    alone = SimpleNamespace(topology=group, servers=[], cluster=Cluster({"spec": {"instances": 2}}))
+    alone = SimpleNamespace(topology=group, servers=[], cluster=Cluster(found, spec={"instances": 2}))
     waited = []
     monkeypatch.setattr(scale, "wait_until", lambda *given, **_: waited.append(given[3](alone)) or alone)
+    monkeypatch.setattr(scale, "configure_server", lambda *_: None)
     monkeypatch.setattr(OldVolumes, "adopt", lambda old, _: f"the operator in {', '.join(old.pods)}")
     scale.apply_action(cast(Kube, kube), "demo", ROOT, Action("add-server", 2, "demo-1"), 60)
     assert waited[0].startswith("the operator in demo-1; ")

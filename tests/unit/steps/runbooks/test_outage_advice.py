@@ -9,7 +9,7 @@ import pytest
 
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.state.facts.outage import Outage, explain_outage
-from steps.cluster.state.topology import Member, View, majority_topology
+from steps.cluster.state.topology import LoginDenied, Member, View, majority_topology
 from steps.runbooks.incident_report import wording
 from steps.runbooks.incident_report.cause import diagnose
 from steps.runbooks.incident_report.evidence import ContainerRun, Evidence, MemberState
@@ -98,6 +98,12 @@ def test_server_that_will_not_respond_blocks_the_reboot(third: Pod | None, obsta
 @pytest.mark.parametrize("third", [pod(2, {}), pod(2, exited(137)), pod(2, exited(2, ran=86400)), deleted(10)])
 def test_advice_is_to_wait_for_a_server_that_is_restarting(third: Pod) -> None:
     assert explain([pod(0), pod(1), third], view(0), view(1)).advice("demo").startswith("wait for the operator")
+
+
+def test_denied_login_is_not_taken_for_silence() -> None:
+    topology = majority_topology("demo", 3, {"demo-0": view(0), "demo-1": view(1)}, {"demo-2": LoginDenied("")})
+    (obstacle,) = explain_outage(topology, READY, {}, NOW).obstacles
+    assert "denies the login (error 1045)" in obstacle and "datadir-demo-2" in obstacle
 
 
 def test_empty_server_and_conflicting_histories_block_the_reboot() -> None:

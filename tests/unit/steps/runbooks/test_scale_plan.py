@@ -68,6 +68,23 @@ def test_removal_with_a_missing_member_requires_allow_outage() -> None:
     assert not plan(damaged, 3, None, allow_outage=True).refusals
 
 
+def test_removing_only_absent_servers_needs_no_allow_outage() -> None:
+    never_joined = replace(current(3), servers=5, unconfigured=["demo-3", "demo-4"])
+    assert actions(never_joined, 3, None) == ["remove server demo-4 (4 left)", "remove server demo-3 (3 left)"]
+    assert actions(never_joined, 4, None) == ["remove server demo-4 (4 left)"]
+    assert "allow-outage" in plan(never_joined, 2, None).refusals[0]
+
+
+def test_unconfigured_server_is_completed_before_others_are_added_or_removed() -> None:
+    completion = "wait for server demo-3, and give it the members' settings"
+    absent = replace(current(3), servers=4, unconfigured=["demo-3"])
+    assert actions(absent, None, None) == actions(absent, 4, 2) == [completion]
+    assert actions(absent, 5, None) == [completion, "add server demo-4 (5 in total)"]
+    assert actions(absent, None, 3) == ["set the number of Routers to 3"]
+    joined = replace(current(5), unconfigured=["demo-3"])
+    assert actions(joined, 4, None) == [completion, "remove server demo-4 (4 left)"]
+
+
 def test_loss_of_quorum_is_refused_even_with_allow_outage() -> None:
     low = CurrentSize(5, 2, topology("UNREACHABLE", "UNREACHABLE", "ONLINE", "ONLINE", "ONLINE", primary=2))
     assert "would lose its quorum" in plan(low, 3, None, allow_outage=True).refusals[0]
