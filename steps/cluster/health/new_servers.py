@@ -28,7 +28,7 @@ def completion_advice(cluster: Cluster, topology: Topology, servers: int | None 
         servers: The size that a failed run was to reach.
     """
     recorded = unconfigured_servers(cluster)
-    reason = f"This waits until {first(list(recorded))} can get the settings of the other members, and copies them."
+    reason = f"This continues the earlier run. It waits for {first(list(recorded))}, and copies the members' settings."
     advice = [submit("scale-cluster", reason, cluster=cluster.name, servers=servers)]
     absent = {pod for pod, value in recorded.items() if value == ADDED} - topology.online_pods
     remaining = cluster.server_count

@@ -26,7 +26,8 @@ PROMOTE = "SELECT group_replication_set_as_primary(@@server_uuid)"
 @pytest.fixture
 def own_group(tmp_path, kube):
     addresses = [f"{own_subnet(62)}.{number}" for number in (71, 72, 73)]
-    make_cluster(kube)
+    if kube.find_cluster("demo") is None:
+        make_cluster(kube)
     for number, address in enumerate(addresses):
         kube.patch("pods", f"demo-{number}", {"status": {"podIP": address}}, subresource="status")
     with mysql_group(tmp_path, addresses) as servers:

@@ -12,6 +12,7 @@ from steps.clients.mysql.connection import query
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
+from steps.cluster.model.unconfigured import REBUILT, unconfigured_servers
 from steps.cluster.operations.creation import cloned_servers
 from steps.cluster.state.facts import read_facts
 from steps.core.errors import Refused, StepError, TimedOut, VerdictFail
@@ -232,6 +233,7 @@ def test_cleanup_between_the_deletions_keeps_the_pod_and_a_new_run_finishes(kube
     with pytest.raises(TimedOut):
         rebuild(preflight())
     assert deleted(kube) == [CLAIM, POD]
+    assert unconfigured_servers(kube.cluster("demo")) == {POD: REBUILT}
 
 
 @pytest.mark.variation
@@ -410,6 +412,7 @@ def test_rebuild_releases_the_lock_only_if_it_completes_the_rollback(kube, pods,
     summary = rebuild(plan, seconds=120).summary
     expected = None if left is None else waiting(lock, left, others_done=others_done)
     assert (cluster_lock.read(kube.cluster("demo")), journal.entries(kube)) == (expected, [])
+    assert unconfigured_servers(kube.cluster("demo")) == {}
     assert ("failed-1 is complete" if left is None else "finished by reap") in summary
 
 
