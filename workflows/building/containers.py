@@ -57,7 +57,7 @@ RETRYABLE = "asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.statu
 """Default retry condition. All steps that use it are idempotent.
 
 Exit code 75 is :class:`steps.core.errors.Temporary`. Codes 137, 143 and 255 mean that the step was killed or its node
-was lost. The status Error means that the pod was deleted or could not start.
+was lost. The status Error means that the pod was deleted or that Argo's own containers failed.
 """
 
 ONLY_TEMPORARY = "asInt(lastRetry.exitCode) == 75"
@@ -122,7 +122,8 @@ def container(
     """Return a step's container template, with inputs, arguments and outputs taken from the command.
 
     Args:
-        retry_when: Expression under which Argo retries, up to three times. None disables retries.
+        retry_when: Expression under which Argo retries, up to three times. With None, a step that has started is not
+            retried. `runbook` adds the retry of a pod that never ran, in either case.
         timeout: Argo duration such as "30m", or None for no limit.
         s3: Whether to pass the S3 settings and credentials.
         s3_needed: Whether S3 is required. If false, the pod also starts without the Secret.

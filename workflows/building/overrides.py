@@ -29,6 +29,16 @@ AFTER_FAILURE = "{{workflow.status}} != Succeeded"
 ARTIFACTS_LABEL = "tiphys.dev/artifacts"
 """Label on the templates that need an artifact repository. Installers can select templates by this label."""
 
+_NEVER_RAN = (
+    "lastRetry.message startsWith 'Pod was rejected' || "
+    "(lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')"
+)
+"""Retry condition for a pod that the kubelet has rejected, or has ended before the step's container started.
+
+Its node is Failed and has the pod's message (`inferFailedReason` in workflow/controller/operator.go). The pod's reason,
+such as OutOfcpu, Evicted, NodeShutdown or NodeAffinity, is not available in an expression.
+"""
+
 
 class IndependentTemplate(WorkflowTemplate):
     """A WorkflowTemplate whose retries and deadlines do not depend on the controller's defaults."""
@@ -55,7 +65,7 @@ def _override_defaults(spec: WorkflowSpec) -> None:
     spec.artifact_gc = spec.artifact_gc or WorkflowLevelArtifactGC(strategy="Never")
     for template in spec.templates or []:
         if template.container:
-            template.retry_strategy = _complete(template.retry_strategy)
+            template.retry_strategy = _complete(_retrying_unstarted(template.retry_strategy))
             template.timeout = template.timeout or NO_TIMEOUT
             template.active_deadline_seconds = template.active_deadline_seconds or IntOrString(root=NO_DEADLINE_SECONDS)
             template.automount_service_account_token = True
@@ -64,6 +74,15 @@ def _override_defaults(spec: WorkflowSpec) -> None:
         elif template.steps or template.dag:
             # Override any inherited retry strategy. It would repeat all of the steps, even one that injects a fault.
             template.retry_strategy = _complete(template.retry_strategy)
+
+
+def _retrying_unstarted(strategy: RetryStrategy | None) -> RetryStrategy:
+    """Extend a container's strategy to pods that never ran. These have changed nothing, whatever their step does."""
+    if strategy is None:
+        return RetryStrategy(limit=IntOrString(root="3"), expression=_NEVER_RAN, backoff=Backoff(duration="2s"))
+    if not strategy.expression:
+        return strategy
+    return strategy.model_copy(update={"expression": f"({strategy.expression}) || {_NEVER_RAN}"})
 
 
 def _complete(strategy: RetryStrategy | None) -> RetryStrategy:

@@ -27,6 +27,8 @@ class End:
     outputs: Mapping[str, str] = field(default_factory=dict)
     deleted: bool = False
     problem: str = ""
+    unstarted: str = ""
+    """The kubelet's message, if it fails the pod before the container has started."""
 
 
 Script = Callable[[str, Json], End | None]
@@ -122,6 +124,8 @@ class Play:
             "podIP": "127.85.1.9",
             "containerStatuses": [{"name": "main", "state": {"terminated": state}}],
         }
+        if end.unstarted:
+            view.pod["status"] = {"phase": "Failed", "message": end.unstarted}
         declared = json.loads(view.pod["metadata"]["annotations"][OUTPUTS])
         known = {item["name"] for item in declared["parameters"]}
         artifacts = tuple({k: a[k] for k in ("name", "path", "s3")} for a in declared["artifacts"])

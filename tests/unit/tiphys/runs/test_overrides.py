@@ -1,5 +1,7 @@
 """Tests of the rendered templates on a shared Argo controller that imposes its own defaults and restrictions."""
 
+from itertools import product
+
 import click
 import pytest
 from click.testing import CliRunner
@@ -9,6 +11,7 @@ from steps.core.errors import Refused
 from tests.help.local.engine_simulation import End
 from tests.help.workflows.rendered_templates import RETRY, drill, manifests, play
 from tiphys.argo.nodes import pod_name, rows
+from tiphys.local.engine.expression import evaluate_bool
 from tiphys.runs.following import tree
 from tiphys.runs.logs import steps_with_pods
 
@@ -48,6 +51,41 @@ def test_a_failed_drill_injects_once_under_default_retries(failing):
     assert run.phase == "Failed"
     steps = [name for name in started(run) if name != "drill-undo"]
     assert sorted(steps) == sorted(set(steps)) and "drill-measure" in steps and started(run).count("drill-undo") <= 2
+
+
+DEADLINE = "Pod was active on the node longer than the specified deadline"
+UNSTARTED = [
+    "Pod was rejected: Node didn't have enough resource: cpu, requested: 100, used: 1950, capacity: 2000",
+    "Pod was rejected: The node had condition: [DiskPressure]. ",
+    "Pod was rejected: Pod was rejected as the node is shutting down.",
+    "Pod was rejected: Predicate NodeAffinity failed",
+    "Pod was terminated in response to imminent node shutdown.",
+    "The node was low on resource: memory. ",
+]
+
+
+def test_every_container_is_retried_if_its_pod_never_ran():
+    templates = [each for item in manifests("WorkflowTemplate").values() for each in item["spec"]["templates"]]
+    strategies = [each["retryStrategy"] for each in templates if "container" in each]
+    assert all(int(each["limit"]) and each["retryPolicy"] == "Always" for each in strategies)
+    for expression, message in product({each["expression"] for each in strategies}, [*UNSTARTED, DEADLINE]):
+        last = {"lastRetry.exitCode": "-1", "lastRetry.status": "Failed", "lastRetry.message": message}
+        assert evaluate_bool(expression, last) == (message != DEADLINE)
+
+
+@pytest.mark.parametrize("step", ["measure", "undo"])
+def test_rejected_step_of_a_drill_is_retried(step):
+    run = drill(**{step: End(unstarted=UNSTARTED[0])})
+    for _ in range(12):
+        run.wait(60)
+    assert started(run).count(f"drill-{step}") >= 4
+
+
+def test_measuring_step_that_was_evicted_while_running_is_not_retried():
+    templates = manifests("WorkflowTemplate")["failover-drill"]["spec"]["templates"]
+    (measure,) = (each for each in templates if each["name"] == "drill-measure")
+    last = {"lastRetry.exitCode": "137", "lastRetry.status": "Failed", "lastRetry.message": UNSTARTED[-1]}
+    assert not evaluate_bool(measure["retryStrategy"]["expression"], last)
 
 
 def test_a_drill_that_passes_fails_only_if_it_cannot_be_undone():
