@@ -31,18 +31,21 @@ class HungStep:
 
 
 def hung_steps(kube: KubeApi, pods: Sequence[Object], now: datetime) -> list[HungStep]:
-    """Return the steps among `pods` that have been silent for too long. A log that cannot be read proves nothing."""
+    """Return the steps among `pods` that have been silent for too long.
+
+    Every step logs its start, so a log without events proves nothing. It has just been rotated, or its text is an error
+    of the kubelet, which sends status 200 before it reads the log.
+    """
     steps = []
     for pod in filter(_reports_activity, pods):
         started = last_change(pod, _CONTAINER)
         if started is None or now - started <= MAX_SILENCE:
             continue
         try:
-            text = kube.log(name_of(pod), _CONTAINER, lines=_LOG_LINES)
+            last_event = _last_event(kube.log(name_of(pod), _CONTAINER, lines=_LOG_LINES))
         except StepError:
             continue
-        silence = now - (_last_event(text) or started)
-        if silence > MAX_SILENCE:
+        if last_event and (silence := now - last_event) > MAX_SILENCE:
             steps.append(HungStep(run=run_of_step(pod), pod=name_of(pod), uid=pod["metadata"]["uid"], silence=silence))
     return steps
 

@@ -172,3 +172,12 @@ def test_hung_backup_is_retried_and_another_hung_run_gets_the_command_that_ends_
     [finding] = check_runs(kube, "shop")
     assert tiphys(*shlex.split(finding.advice[0].manual.splitlines()[-1])[1:]).returncode == 0
     assert kube.get("workflows", "hung-restore")["spec"]["shutdown"] == "Stop"
+
+
+@pytest.mark.parametrize("text", ["", "unable to retrieve container logs for containerd://1f0c"])
+def test_backup_whose_log_has_no_event_is_left_alone(kube, own_api, text):
+    pod = add_step(kube, "backup", template="backup")
+    write_log(own_api, pod, minutes=40)
+    log_file(own_api.settings.home, pod, "main", previous=False).write_text(text)
+    reap.function(namespace="tiphys")
+    assert not any(map(is_terminating, kube.all("pods"))) and check_runs(kube, "shop") == []
