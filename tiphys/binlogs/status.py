@@ -34,18 +34,21 @@ def as_stored(
     """Return a history with its lost pieces as gaps, and the backups without those that have lost files.
 
     Unless `check_all` is set, only the objects of the latest recovery point are looked for. Losses of files are added
-    to `damage`.
+    to `damage`. As for `latest`, a differential does not count if its base has a problem.
     """
-    intact = sorted(backups, key=lambda each: each.begin, reverse=True)
+    newest_first = sorted(backups, key=lambda each: each.begin, reverse=True)
+    intact = [each for each in newest_first if not each.base_problem]
     oldest_checked = None
-    for backup in [each for each in intact if span_of(each, extent)]:
-        if lacking := lacking_files(extent.archive.bucket, backup.name):
+    for backup in [each for each in newest_first if span_of(each, extent)]:
+        if backup.base_problem:
+            damage.append(f"The backup {backup.describe_base_problem()}.")
+        elif lacking := lacking_files(extent.archive.bucket, backup.name):
             damage.append(f"The backup {backup.name} lacks {lacking}.")
             intact.remove(backup)
-            continue
-        oldest_checked = backup
-        if not check_all:
-            break
+        else:
+            oldest_checked = backup
+            if not check_all:
+                break
     return with_losses_after(extent, oldest_checked) if oldest_checked else extent, intact
 
 

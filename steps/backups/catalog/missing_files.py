@@ -11,9 +11,10 @@ from typing import Protocol, TypeVar
 
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import backup_prefix
-from steps.backups.dump_format.manifest import MANIFEST, Manifest
+from steps.backups.dump_format.manifest import MANIFEST, BaseReference, Manifest
 from steps.backups.dump_format.source import S3Source
 from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import ObjectNotFound
 from steps.core.errors import StepError
 from steps.core.log import log
 
@@ -27,16 +28,33 @@ B = TypeVar("B", bound=_Named)
 
 
 def lacking_files(bucket: Bucket, name: str) -> str:
-    """Describe the files of a backup that are not stored with the right size, or return an empty string."""
+    """Describe the files that a backup needs and that are not stored with the right size, or return an empty string.
+
+    For a differential, these include the files of its base. The catalog compares only a base's total size, in which
+    another object can hide a loss.
+    """
     source = S3Source(bucket, backup_prefix(name))
+    lacking, base = _compare_with_manifest(source)
+    if lacking or base is None:
+        return lacking
     try:
-        files = Manifest.parse(source.bucket.get(source.prefix + MANIFEST), physical=True).files
+        lacking, _ = _compare_with_manifest(source.beside(base.name))
+    except ObjectNotFound:
+        return f"its base {base.name}"
+    return f"a complete base, because {base.name} lacks {lacking}" if lacking else ""
+
+
+def _compare_with_manifest(source: S3Source) -> tuple[str, BaseReference | None]:
+    """Describe which of its own files a backup lacks, and return its base too."""
+    try:
+        manifest = Manifest.parse(source.bucket.get(source.prefix + MANIFEST), physical=True)
     except InvalidDump:
-        return ""  # The restore reports a damaged manifest when it opens the backup.
-    sizes = source.files()
+        return "", None  # The restore reports a damaged manifest when it opens the backup.
+    files, sizes = manifest.files, source.files()
+    lacking = ""
     if missing := [file for file, entry in files.items() if sizes.get(file) != entry.size]:
-        return f"{len(missing)} of its {len(files)} files, such as {missing[0]} (missing or of the wrong size)"
-    return ""
+        lacking = f"{len(missing)} of its {len(files)} files, such as {missing[0]} (missing or of the wrong size)"
+    return lacking, manifest.base
 
 
 def has_all_files(bucket: Bucket, name: str) -> bool:

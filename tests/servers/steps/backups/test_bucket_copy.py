@@ -10,8 +10,8 @@ import pytest
 from steps.backups.binlogs.archive.bundles import bundle_key, write_bundle
 from steps.backups.binlogs.archive.documents import DamagedArchive, iso
 from steps.backups.binlogs.archive.layout import Archive, archives_of
-from steps.backups.catalog.listing import find_backup
-from steps.backups.dump_format.manifest import File, Manifest
+from steps.backups.catalog.listing import find_backup, read_catalog
+from steps.backups.dump_format.manifest import BaseReference, File, Manifest
 from steps.backups.physical.seeding.choice import NewCluster
 from steps.backups.pruning.binlogs import prune_binlogs
 from steps.backups.recovery import target as recovery_target
@@ -24,6 +24,7 @@ from tests.help.backups.bucket_copy import advised_parameters, advised_plan, pla
 from tests.help.s3.pieces import GeneratedArchive
 from tests.help.tiphys.binlogs_cli import bucket as bucket  # Imported as a pytest fixture.
 from tests.help.tiphys.binlogs_cli import run
+from tiphys.binlogs.status import backup_spans
 
 NO_CLUSTERS = SimpleNamespace(namespace="tiphys", find_cluster=lambda _: None)
 
@@ -217,6 +218,21 @@ def test_more_complete_backup_is_not_preferred_if_it_lacks_files(shop):
 def test_latest_skips_a_physical_backup_that_lacks_files(shop, find, capsys, options):
     intact, lacking = back_up(shop, 2, b"data", **physical(shop, 2)), back_up(shop, 4, None, **physical(shop, 4))
     assert (find(*options), skipped(capsys)) == (intact, [lacking])
+
+
+@pytest.mark.parametrize("hidden", [False, True], ids=["smaller", "same-total-size"])
+def test_differential_whose_base_lacks_files_is_neither_chosen_nor_shown_as_recoverable(shop, find, hidden):
+    intact = back_up(shop, 2, b"data", **physical(shop, 2))
+    base = back_up(shop, 3, None, base_reason="first", encryption={"mac": "m"}, **physical(shop, 3))
+    differential = back_up(shop, 4, b"data", base=BaseReference(base, "m", 4), **physical(shop, 4))
+    if hidden:
+        shop.bucket.put(f"backups/{base}/data.partial", b"data")
+    backups = read_catalog(shop.bucket).of(shop.name, "tiphys")
+    assert backups[0].base_problem == ("" if hidden else "lacks files")
+    assert find() == find("--until=latest") == intact
+    spans, damage = backup_spans(shop.bucket, backups)
+    assert intact in spans and differential not in spans and base not in spans
+    assert differential in damage[0] and base in damage[0]
 
 
 def test_latest_fails_if_every_backup_lacks_files(shop):
