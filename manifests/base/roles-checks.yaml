@@ -24,6 +24,11 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["cronworkflows", "sensors"]
     verbs: ["list"]
+  # The calendar's exclusion dates are checked.
+  - apiGroups: ["argoproj.io"]
+    resources: ["eventsources"]
+    resourceNames: ["calendar"]
+    verbs: ["get"]
   # The age limit of backups comes from their schedule.
   - apiGroups: ["argoproj.io"]
     resources: ["cronworkflows"]

@@ -98,6 +98,11 @@ rules:
     resources: ["workflowtemplates"]
     resourceNames: ["backup", "verify-backup", "game-day", "archive-binlogs", "compare-members"]
     verbs: ["get"]
+  # check-cluster checks the calendar's exclusion dates.
+  - apiGroups: ["argoproj.io"]
+    resources: ["eventsources"]
+    resourceNames: ["calendar"]
+    verbs: ["get"]
   # check-cluster takes the age limit of backups from their schedule.
   - apiGroups: ["argoproj.io"]
     resources: ["cronworkflows"]

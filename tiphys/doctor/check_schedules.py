@@ -1,13 +1,16 @@
-"""Checks that the CronWorkflows of Tiphys start their runs."""
+"""Checks that the CronWorkflows of Tiphys start their runs, and that the calendar obeys its exclusion dates."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
+from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
+from steps.orchestration.schedules.exclusion_dates import CALENDAR, unusable_exclusions
 from steps.orchestration.schedules.status import stopped_schedules
 from tiphys.clients.objects import Kube
 from tiphys.doctor.findings import WARNING, Finding
-from tiphys.errors import ToolError
+from tiphys.errors import NotFound, ToolError
 
 
 def check(kube: Kube) -> Iterator[Finding]:
@@ -18,3 +21,18 @@ def check(kube: Kube) -> Iterator[Finding]:
         return
     for each in stopped_schedules(schedules):
         yield Finding("schedules", WARNING, f"{each.seen}, so {each.effect}", (each.command,))
+
+
+def calendar(kube: Kube, sources: list[Object]) -> Iterator[Finding]:
+    """Yield a warning for each exclusion date that has no effect. `sources` are the installation's EventSources."""
+    try:
+        source = kube.get("eventsources", CALENDAR)
+    except NotFound:
+        return
+    except ToolError as error:
+        # Kubernetes also denies the request if Argo Events is not installed.
+        if CALENDAR in map(name_of, sources):
+            yield Finding("calendar", WARNING, f"the exclusion dates could not be checked: {error}")
+        return
+    for each in unusable_exclusions(source):
+        yield Finding("calendar", WARNING, f"{each.seen}, so {each.effect}", (each.command,))

@@ -77,6 +77,7 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
         yield from check_events.check(kube)
         yield from check_alerts.check(kube, objects)
     yield from check_schedules.check(kube)
+    yield from check_schedules.calendar(kube, sources)
     yield from check_runs.check(kube)
     yield from check_overlays.check(kube, objects)
     yield from check_images.check(kube, objects)

@@ -40,7 +40,8 @@ STANDARD_RESOURCES = {
     "jobs": "/apis/batch/v1",
     "poddisruptionbudgets": _POLICY,
     "networkpolicies": "/apis/networking.k8s.io/v1",
-    **dict.fromkeys(["workflows", "workflowtemplates", "cronworkflows", "workflowtaskresults", "sensors"], _ARGO),
+    **dict.fromkeys(["workflows", "workflowtemplates", "cronworkflows", "workflowtaskresults"], _ARGO),
+    **dict.fromkeys(["eventsources", "sensors"], _ARGO),
     "selfsubjectaccessreviews": _ACCESS,
 }
 """The API group of each resource that the steps use, keyed by the resource's plural name."""

@@ -29,6 +29,7 @@ from steps.core.registry import steps_of
 from steps.core.text import sentence
 from steps.core.timestamps import require_time
 from steps.orchestration.schedules import start
+from steps.orchestration.schedules.exclusion_dates import CALENDAR, unusable_exclusions
 from steps.orchestration.schedules.idle import SCHEDULE
 
 CHECK = "schedules"
@@ -123,8 +124,7 @@ def judge_schedules(cluster: Cluster, schedules: Sequence[Object], problems: Map
     for each in stopped_schedules(schedules, cluster):
         if each.name == BACKUP_SCHEDULE and schedule_of(cluster) and start.WEEKLY_BACKUP not in cluster.annotations:
             continue
-        advice = manual(f"Run:\n{each.command}", sentence(f"{each.seen}, so {each.effect}"))
-        findings.append(Finding(CHECK, WARNING, each.seen, each.effect, each.command, [advice]))
+        findings.append(_warning(each.seen, each.effect, each.command))
     for key, problem in problems.items():
         effect = f"the scheduled runs of {_TEMPLATES[key]} fail or do not start"
         edit = shlex.join(["kubectl", "edit", "innodbcluster", cluster.name, "-n", cluster.namespace])
@@ -135,12 +135,26 @@ def judge_schedules(cluster: Cluster, schedules: Sequence[Object], problems: Map
 
 
 def check_schedules(kube: Kube, cluster: Cluster) -> list[Finding]:
-    """Read what :func:`judge_schedules` needs, and return its findings."""
+    """Read what :func:`judge_schedules` needs, and return its findings and those about the calendar."""
     try:
         problems = parameter_problems(cluster, lambda template: kube.find("workflowtemplates", template))
-        return judge_schedules(cluster, kube.all("cronworkflows"), problems)
+        findings = judge_schedules(cluster, kube.all("cronworkflows"), problems)
+    except Forbidden as error:
+        findings = [unknown(CHECK, str(error), "apply the Tiphys roles again")]
+    return findings + (_check_calendar(kube) if cluster.labels.get(GAME_DAY_LABEL) == "on" else [])
+
+
+def _check_calendar(kube: Kube) -> list[Finding]:
+    try:
+        source = kube.find("eventsources", CALENDAR)
     except Forbidden as error:
         return [unknown(CHECK, str(error), "apply the Tiphys roles again")]
+    return [_warning(each.seen, each.effect, each.command) for each in unusable_exclusions(source)] if source else []
+
+
+def _warning(seen: str, effect: str, command: str) -> Finding:
+    advice = manual(f"Run:\n{command}", sentence(f"{seen}, so {effect}"))
+    return Finding(CHECK, WARNING, seen, effect, command, [advice])
 
 
 def missed_run(schedule: Object, now: datetime) -> str:

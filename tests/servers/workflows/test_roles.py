@@ -296,6 +296,7 @@ NAMES = {
     },
     "secrets": {"secret_name": "tiphys-notify"},
     "cronworkflows": {"SCHEDULE": "schedule-binlogs", "BACKUP_SCHEDULE": "nightly-backup"},
+    "eventsources": {"CALENDAR": "calendar"},
     "workflowtemplates": {
         "template": "backup",
         "name": "failover-drill",

@@ -13,6 +13,7 @@ from datetime import UTC, date, datetime, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from steps.orchestration.schedules.exclusion_dates import excluded_days
 from tiphys.local.api.timestamps import parse_go_duration
 from tiphys.local.process.cron_schedule import LOOK_AHEAD, InvalidSchedule, Schedule, parse_schedule
 
@@ -150,17 +151,10 @@ def _zone(name: str) -> ZoneInfo:
 
 
 def _excluded(lines: list[Any]) -> frozenset[date]:
-    days = set()
-    for line in lines:
-        kind, _, dates = str(line).partition(":")
-        try:
-            if kind != "EXDATE":
-                raise ValueError("the EXDATE: prefix is missing")
-            days |= {datetime.strptime(text, "%Y%m%dT%H%M%SZ").date() for text in dates.split(",")}
-        except ValueError as error:
-            message = f"exclusionDates: {line!r} is invalid: {error}"
-            raise CalendarError(f"{message}; expected a value such as EXDATE:20261225T000000Z") from error
-    return frozenset(days)
+    try:
+        return frozenset(day for line in lines for day in excluded_days(line))
+    except ValueError as error:
+        raise CalendarError(f"exclusionDates: {error}") from error
 
 
 def go_time(moment: datetime) -> str:

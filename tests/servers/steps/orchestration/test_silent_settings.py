@@ -5,11 +5,14 @@ import os
 import re
 import subprocess
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner
 
+from eventsources import calendar
 from steps.backups.status.last_run import check_last_backup
+from steps.clients.kube.errors import Forbidden
 from steps.cluster.health.declared import judge_declaration
 from steps.cluster.model.labels import BACKUPS_LABEL
 from steps.cluster.model.policy.declared import Declarations, with_declared
@@ -19,7 +22,11 @@ from steps.orchestration.schedules.status import check_schedules
 from tests.help.programs.needed_programs import require
 from tests.help.server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.
 from tests.help.tiphys.fleet import add_cluster, finished_run
+from tiphys import errors
 from tiphys.cli import cli
+from tiphys.clients.cluster import Cluster, address
+from tiphys.clients.objects import Kube
+from tiphys.doctor import check_schedules as doctor
 from workflows import backup, nightly_backup, reap
 
 
@@ -133,3 +140,41 @@ def test_failed_backup_is_reported_until_one_succeeds(kube, code, is_reported):
     assert seen == (["the last backup, first, failed: It does not fit"] if is_reported else [])
     backup_run("second", "Succeeded", 2)
     assert check_last_backup(kube, kube.cluster("db")) == []
+
+
+def add_calendar(kube, entries):
+    source = calendar.build()
+    source["spec"]["calendar"][calendar.WEEKLY_GAME_DAY]["exclusionDates"] = entries
+    kube.create("eventsources", source)
+
+
+def doctor_findings(sources=()):
+    return list(doctor.calendar(Kube(Cluster(address(None, None)), "tiphys"), list(sources)))
+
+
+def test_commands_correct_exclusion_dates(kube):
+    add_cluster(kube, "db", **{"game-day": "on"})
+    assert findings(kube) == doctor_findings() == []
+    add_calendar(kube, ["2027-01-06", "EXDATE:20270113T000000Z", "EXDATE:2027-01-20"])
+    ignored, invalid = found = findings(kube)
+    assert "can start on that date" in ignored.means and "starts no game days" in invalid.means
+    assert [each.fix[0] for each in doctor_findings()] == [each.run for each in found]
+    follow(found)
+    assert findings(kube) == doctor_findings() == []
+    entries = kube.get("eventsources", "calendar")["spec"]["calendar"][calendar.WEEKLY_GAME_DAY]["exclusionDates"]
+    assert entries == [f"EXDATE:202701{day}T000000Z" for day in ("06", "13", "20")]
+
+
+def test_calendar_does_not_concern_a_cluster_without_game_days(kube):
+    add_cluster(kube, "db")
+    add_calendar(kube, ["2027-01-06"])
+    assert findings(kube) == []
+
+
+def test_unreadable_calendar_is_reported(kube, monkeypatch):
+    add_cluster(kube, "db", **{"game-day": "on"})
+    monkeypatch.setattr(type(kube), "find", Mock(side_effect=Forbidden("denied")))
+    monkeypatch.setattr(Kube, "get", Mock(side_effect=errors.Forbidden("denied")))
+    assert [each.severity for each in check_schedules(kube, kube.clusters()[0])] == ["unknown"]
+    assert [each.level for each in doctor_findings([calendar.build()])] == ["warning"]
+    assert doctor_findings() == [], "an installation without Argo Events has no calendar"

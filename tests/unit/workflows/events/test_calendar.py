@@ -72,6 +72,11 @@ def test_interval_is_aligned_to_whole_seconds() -> None:
     assert go_time(calendar.following(at("2026-11-21T12:00:00.7"))) == "2026-11-21 13:30:00 +0000 UTC"
 
 
+def test_exclusion_date_without_the_prefix_is_ignored_as_in_argo() -> None:
+    calendar = parse({"schedule": "0 10 * * *", "exclusionDates": ["2026-12-24"]})
+    assert go_time(calendar.following(at("2026-12-23T12:00"))) == "2026-12-24 10:00:00 +0000 UTC"
+
+
 def test_exclusion_dates_use_the_calendar_time_zone() -> None:
     spec = {"schedule": "30 0 * * *", "timezone": "Europe/Berlin", "exclusionDates": ["EXDATE:20261224T120000Z"]}
     # In Berlin, 00:30 on the 24th is an excluded date, although it is still the 23rd in UTC.
@@ -118,7 +123,7 @@ def test_start_time_depends_on_the_catchup_settings(persistence: dict[str, Any],
         ("interval", {"interval": 5}),
         ("timezone", {"schedule": "* * * * *", "timezone": "Europe/Atlantis"}),
         ("timezone", {"schedule": "* * * * *", "timezone": "../../etc/passwd"}),
-        ("exclusionDates", {"interval": "1s", "exclusionDates": ["2026-12-24"]}),
+        ("exclusionDates", {"interval": "1s", "exclusionDates": ["EXDATE:2026124T000000Z"]}),
         ("exclusionDates", {"interval": "1s", "exclusionDates": ["EXDATE:2026-12-24"]}),
         ("persistence.configMap.name", {"interval": "1s", "persistence": {"catchup": {"enabled": True}}}),
         ("persistence.configMap.claim", {"interval": "1s", "persistence": {"configMap": {"name": "a", "claim": "b"}}}),
