@@ -303,6 +303,7 @@
     tiphys.dev/delegation: An annotation of a run that started under the admission policy.
     tiphys.dev/caller-uid: An annotation with the UID of the Workflow that called a run.
     tiphys.dev/recorded: An annotation with the attempt whose [record](formats.md#records-of-changes) is in the bucket.
+    tiphys.dev/scheduled-for: An annotation with the scheduled time for which a run was started.
     tiphys.dev/game-day-uid: An annotation with the UID of the game day that started a drill.
     tiphys.dev/binlog-backup: A label that all attempts at the same base backup of a binlog archive share.
 

@@ -15,9 +15,10 @@ from workflows.building.containers import call, container
 from workflows.building.pack import runbook
 
 DESCRIPTION = """\
-Starts a `game-day` for every cluster with the label `tiphys.dev/game-day: on`, at most one a day. Its parameters come
-from the cluster's annotation `tiphys.dev/game-day`, such as `drills=switchover,crash min-score=90`. If the cluster is
-labelled `tiphys.dev/environment: production`, the game day then waits for an approval.
+Starts a `game-day` for every cluster with the label `tiphys.dev/game-day: on`, once for each scheduled time. If you
+submit it yourself, it skips the clusters that have had one today. The parameters come from the cluster's annotation
+`tiphys.dev/game-day`, such as `drills=switchover,crash min-score=90`. If the cluster is labelled
+`tiphys.dev/environment: production`, the game day then waits for an approval.
 """
 
 SKIP = Parameter(

@@ -467,6 +467,10 @@ rules:
   - apiGroups: [""]
     resources: ["pods"]
     verbs: ["list", "delete"]
+  # The day of a weekly backup depends on the time zone of the schedule, which may be a copy with another name.
+  - apiGroups: ["argoproj.io"]
+    resources: ["cronworkflows"]
+    verbs: ["get"]
   # schedule-binlogs labels its own CronWorkflow as idle while no cluster needs it.
   - apiGroups: ["argoproj.io"]
     resources: ["cronworkflows"]

@@ -89,7 +89,6 @@ def for_clusters(
         title=title,
         description=description,
         # After a controller outage, start a missed run up to three hours late.
-        # A late start cannot run the template twice in one day for a cluster, because run names include the date.
         starting_deadline_seconds=3 * 3600,
         arguments=[Parameter(name=key, value=value, description=descriptions[key]) for key, value in values.items()],
     )

@@ -18,7 +18,7 @@ from steps.cluster.model.policy.own_keys import allows_pruning
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import FOLLOW
 from steps.core.advice import Advice, Risk, manual
-from steps.core.errors import BadParameters, StepError
+from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
 from steps.core.submission import submit
 from steps.core.substitution import substitution_problem
@@ -48,6 +48,8 @@ FIXED_PARAMETERS: Mapping[str, Mapping[str, str]] = {
 
 SCHEDULED_TIME = "workflows.argoproj.io/scheduled-time"
 """Annotation that Argo sets on the runs of a CronWorkflow."""
+SCHEDULED_FOR = "tiphys.dev/scheduled-for"
+"""Annotation with the scheduled time for which a cluster's run was started."""
 
 WEEKLY_BACKUP = "tiphys.dev/weekly-backup"
 """Annotation with the parameters of an additional weekly backup. Its `day` parameter selects the weekday."""
@@ -93,7 +95,7 @@ def opted_in(clusters: Sequence[Cluster], label: str = BACKUPS_LABEL) -> list[Cl
 
 
 def scheduled_day(workflow: Object | None) -> str:
-    """Return the date on which a schedule's run was due, as ``YYYYMMDD``, even if the run started late."""
+    """Return the date in UTC on which a schedule's run was due, as ``YYYYMMDD``, even if the run started late."""
     meta = (workflow or {}).get("metadata") or {}
     due = (meta.get("annotations") or {}).get(SCHEDULED_TIME) or meta.get("creationTimestamp")
     return f"{parse_time(due) or datetime.now(UTC):%Y%m%d}"
@@ -180,7 +182,8 @@ def create_run(kube: Kube, run: Object) -> int:
     """Create a run. Return 1 if it was created, or 0 if it already exists.
 
     Raises:
-        ScheduleProblem: The run for this day exists and has failed, or an unrelated run has its name.
+        ScheduleProblem: The run exists and has failed, or an unrelated run has its name.
+        Temporary: The run of another scheduled time has just taken the name.
     """
     name = name_of(run)
     existing, is_new = create_once(kube, run)
@@ -197,6 +200,9 @@ def create_run(kube: Kube, run: Object) -> int:
             f"schedule ({TRIGGER_LABEL}={labels.get(TRIGGER_LABEL)!r}). {see_logs}",
             advice=[_by_hand(run)],
         )
+    times = {Meta(each).annotations.get(SCHEDULED_FOR) for each in (run, existing)} - {None}
+    if len(times) > 1:
+        raise Temporary(f"the run of another scheduled time has just taken the name {name}. A retry uses another name.")
     phase = phase_of(existing) or "Pending"
     log("run-found", run=name, phase=phase)
     if phase in FAILED:

@@ -10,16 +10,18 @@ or verification is too old.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import partial
 from itertools import product
 
 import click
 
 from steps.backups.catalog.listing import FAIL, PASS, Backup, Catalog, read_catalog
 from steps.backups.status.backups import format_age
+from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model import client
@@ -34,6 +36,7 @@ from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL
 from steps.orchestration.schedules.mirrors import mirror_verification, select_mirrors
+from steps.orchestration.schedules.occasions import local_day, run_for_occasion
 from steps.orchestration.schedules.start import (
     BACKUP,
     COMPARE,
@@ -41,10 +44,10 @@ from steps.orchestration.schedules.start import (
     GAME_DAY,
     PRUNE,
     VERIFY,
+    WEEKLY_BACKUP,
     ScheduleProblem,
     create_run,
     new_workflow,
-    scheduled_day,
     select_clusters,
     weekly_workflow,
 )
@@ -103,14 +106,14 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
         log("opt-in-missing", label=f'{label}: "on"', namespace=namespace)
         return StartForClustersOutputs(0, 0, "")
     manifest = kube.get("workflowtemplates", template)
-    day = scheduled_day(kube.find("workflows", workflow))
+    scheduler = kube.find("workflows", workflow)
     problems, names, created, all_temporary = list[str](), list[str](), 0, True
     for cluster, build in [
         *product(clusters, (new_workflow, weekly_workflow)),
         *product(mirrored, [mirror_verification]),
     ]:
         try:
-            wanted = build(manifest, cluster, day)
+            wanted = _wanted_run(kube, scheduler, build, manifest, cluster)
             if template == BACKUP and build is new_workflow and schedule_of(cluster):
                 log("cluster-skipped", cluster=cluster.name, why="it has its own backup schedule")
             elif wanted:
@@ -131,6 +134,21 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
     if problems:
         raise ScheduleProblem(" ".join(problems), outputs=started)
     return started
+
+
+def _wanted_run(
+    kube: Kube,
+    scheduler: Object | None,
+    build: Callable[[Object, Cluster, str], Object | None],
+    template: Object,
+    cluster: Cluster,
+) -> Object | None:
+    if build is not weekly_workflow:
+        return run_for_occasion(kube, scheduler, partial(build, template, cluster))
+    if name_of(template) != BACKUP or WEEKLY_BACKUP not in cluster.annotations:
+        return None
+    # The name has only the date, so a schedule that runs twice on that day starts one weekly backup.
+    return weekly_workflow(template, cluster, local_day(kube, scheduler))
 
 
 def _age_problems(

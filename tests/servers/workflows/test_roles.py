@@ -80,6 +80,7 @@ ACCOUNTS_BY_MODULE = {
         "tiphys-repairs",
     ],
     "orchestration/schedules/start.py": [SCHEDULES],
+    "orchestration/schedules/occasions.py": [SCHEDULES],
     "cluster/model/policy/protection.py": [
         RUNBOOKS,
         REBUILDS,

@@ -1,10 +1,11 @@
-"""Tests of backup schedules: cluster selection, one run per day, reported problems, permissions and locks."""
+"""Tests of backup schedules: cluster selection, one run per time, reported problems, permissions and locks."""
 
 from __future__ import annotations
 
 import json
 from contextlib import closing
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, timezone
+from functools import partial
 from typing import Any
 
 import pytest
@@ -12,16 +13,20 @@ import yaml
 
 from steps.backups.catalog.listing import Backup, Catalog, Verification
 from steps.clients.kube.errors import Unreachable
-from steps.clients.kube.workflows import INSTANCE_LABEL
+from steps.clients.kube.pods import name_of
+from steps.clients.kube.workflows import CRON_LABEL, INSTANCE_LABEL
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
+from steps.cluster.model.policy.mirror import MIRROR_ANNOTATION
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.advice import take_offered
 from steps.core.errors import BadParameters, Temporary
+from steps.orchestration.schedules.occasions import run_for_occasion
 from steps.orchestration.schedules.start import (
     SCHEDULED_TIME,
     ScheduleProblem,
     annotated_parameters,
+    create_run,
     new_workflow,
     scheduled_day,
 )
@@ -108,6 +113,88 @@ def test_each_cluster_that_opted_in_gets_one_run_a_day(kube: Kube, api_requests:
     assert {p["name"]: p["value"] for p in spec["arguments"]["parameters"]} == {"cluster": "shop", "dry-run": "false"}
     spec = runs["verify-backup-shop-20261120"]["spec"]
     assert {p["name"]: p["value"] for p in spec["arguments"]["parameters"]} == {"cluster": "shop", "backup": "latest"}
+
+
+def run_at(kube: Kube, due: str, template: str = "backup") -> list[str]:
+    """Run a schedule's step and a retry of it, and return the names of the runs that it has started."""
+    metadata = {"labels": {CRON_LABEL: "nightly-backup"}, "annotations": {SCHEDULED_TIME: due}}
+    kube.patch("workflows", "nightly-backup-1", {"metadata": metadata})
+    before = set(map(name_of, kube.all("workflows")))
+    first, retry = run(template), run(template)
+    assert (retry.started, retry.runs) == (0, first.runs)
+    return sorted(set(map(name_of, kube.all("workflows"))) - before)
+
+
+@pytest.mark.parametrize("template", CRONS.values())
+def test_each_scheduled_time_starts_one_run(kube: Kube, template: str) -> None:
+    kube.create("innodbclusters", cluster("shop"))
+    # These are 01:30 in Berlin on the nights before and after the change to summer time.
+    assert run_at(kube, "2027-03-28T00:30:00Z", template) == [f"{template}-shop-20270328"]
+    assert run_at(kube, "2027-03-28T23:30:00Z", template) == [f"{template}-shop-20270328-2330"]
+    assert run_at(kube, "2027-03-28T01:30:00+01:00", template) == []
+    kube.delete("workflows", f"{template}-shop-20270328", grace_seconds=0)
+    assert run_at(kube, "2027-03-28T23:30:00Z", template) == []
+
+
+def test_run_of_an_earlier_release_counts_only_for_a_time_before_its_creation(kube: Kube) -> None:
+    kube.create("innodbclusters", cluster("shop"))
+    kube.create("workflows", new_workflow(built("backup"), cluster("shop"), "20261120"))
+    assert run_at(kube, "2026-11-20T01:30:00Z") == []
+    kube.create("workflows", new_workflow(built("backup"), cluster("shop"), "20991120"))
+    assert run_at(kube, "2099-11-20T13:30:00Z") == ["backup-shop-20991120-1330"]
+
+
+def test_step_is_retried_if_another_time_takes_the_name_first(kube: Kube) -> None:
+    kube.create("innodbclusters", cluster("shop"))
+    build = partial(new_workflow, built("backup"), cluster("shop"))
+    wanted = run_for_occasion(kube, cron_run("2026-11-20T01:31:00Z"), build)
+    run("backup")
+    with pytest.raises(Temporary, match="another scheduled time"):
+        create_run(kube, wanted or {})
+
+
+def test_longest_name_of_a_scheduled_run_is_valid(kube: Kube) -> None:
+    name = "c" * 28
+    kube.create("innodbclusters", cluster(name, {MIRROR_ANNOTATION: "to-bucket=far verify-weekly=true"}))
+    run_at(kube, "2027-02-02T00:30:00Z", "verify-backup")
+    assert max(map(len, run_at(kube, "2027-02-02T12:30:00Z", "verify-backup"))) == 63
+
+
+@pytest.mark.parametrize(
+    ("spec", "offset"),
+    [({"timezone": "Europe/Berlin"}, 0), ({"schedules": ["CRON_TZ=Europe/Berlin 30 1,13 * * *"]}, 0), ({}, 2)],
+    ids=["timezone", "prefix", "controller"],
+)
+def test_weekly_backup_starts_once_on_its_day_in_the_zone_of_the_schedule(
+    kube: Kube, api_requests: list[tuple[str, str]], request: pytest.FixtureRequest, spec: dict[str, Any], offset: int
+) -> None:
+    cron = built("nightly-backup")
+    del cron["spec"]["timezone"]
+    cron["spec"] |= spec
+    kube.create("cronworkflows", cron)
+    request.addfinalizer(lambda: kube.delete("cronworkflows", "nightly-backup"))
+    kube.create("innodbclusters", cluster("shop", {"tiphys.dev/weekly-backup": "day=sunday"}))
+
+    def weekly(in_berlin: str) -> list[str]:
+        due = datetime.fromisoformat(f"{in_berlin}+02:00").astimezone(timezone(timedelta(hours=offset)))
+        return [name for name in run_at(kube, due.isoformat()) if name.endswith("-weekly")]
+
+    assert weekly("2027-07-04T01:30") == ["backup-shop-20270704-weekly"]
+    assert weekly("2027-07-04T13:30") == weekly("2027-07-12T01:30") == []
+    assert all(may("tiphys-schedules", *each) for each in api_requests if each[0] == "GET")
+
+
+def test_calendar_starts_a_game_day_for_each_event_and_a_person_one_a_day(kube: Kube) -> None:
+    kube.create("workflowtemplates", built("game-day"))
+    kube.create("innodbclusters", cluster("shop", **{"game-day": "on"}))
+
+    def started(suffix: str, trigger: str) -> int:
+        metadata = {"name": f"start-game-days-{suffix}", "labels": {"tiphys.dev/trigger": trigger}}
+        kube.create("workflows", cron_run("") | {"metadata": metadata})
+        return sum(start_for_clusters.function("tiphys", metadata["name"], "game-day", 0).started for _ in range(2))
+
+    assert started("20270106-1000", "calendar") == started("20270106-1500", "calendar") == 1
+    assert started("20270106-1000-again", "calendar") == started("x7k2p", "cli") == 0
 
 
 def test_a_run_gets_the_instance_id_of_its_template(kube: Kube) -> None:
