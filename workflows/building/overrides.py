@@ -36,7 +36,8 @@ _NEVER_RAN = (
 """Retry condition for a pod that the kubelet has rejected, or has ended before the step's container started.
 
 Its node is Failed and has the pod's message (`inferFailedReason` in workflow/controller/operator.go). The pod's reason,
-such as OutOfcpu, Evicted, NodeShutdown or NodeAffinity, is not available in an expression.
+such as OutOfcpu, Evicted, NodeShutdown or NodeAffinity, is not available in an expression. A kubelet that restarts can
+also reject a running pod. Its step is then repeated, as Argo repeats one whose pod was deleted.
 """
 
 
