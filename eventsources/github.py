@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import Any
 
 from eventsources.manifest import manifest, source_patch
+from eventsources.nulls import GITHUB_FILTER
 from eventsources.runbooks import PORT, with_tls
 from workflows.building.security import events_pod
 
@@ -45,6 +46,7 @@ def build() -> dict[str, Any]:
                 },
                 "webhookSecret": SECRET,
                 "contentType": "json",
+                "filter": GITHUB_FILTER,
                 "events": ["repository_dispatch"],
                 "repositories": [{"owner": OWNER, "names": [REPOSITORY]}],
             }

@@ -6,7 +6,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from eventsources.manifest import manifest, source_patch
-from eventsources.scopes import ALERTS_ROUTE
+from eventsources.nulls import WEBHOOK_FILTER
+from eventsources.scopes import ALERTS_ROUTE, route_scopes
 from eventsources.triggerable import Runbook, triggerable
 from workflows.building.security import events_pod
 
@@ -68,6 +69,11 @@ def _endpoint(name: str) -> dict[str, Any]:
 
 def event_source(runbooks: Iterable[Runbook]) -> dict[str, Any]:
     endpoints = {runbook.name: _endpoint(runbook.name) for runbook in runbooks}
+    scopes = route_scopes()
+    for name, endpoint in endpoints.items():
+        # For a backup or a check, a default does less harm than a request that is dropped without a record.
+        if scopes.get(name) != "harmless":
+            endpoint["filter"] = WEBHOOK_FILTER
     return manifest(
         "EventSource",
         NAME,

@@ -31,7 +31,7 @@ if not runbooks[name] then ok, why = false, request.problem or "the event type i
 
 local keys, run = request.header["Idempotency-Key"], ""
 if keys and name ~= "" and (ok or call("FILTER", {header = request.header, body = {}}, {})) then
-  run = text(name, 60) .. "-" .. keys[1]
+  run = text(name, 60) .. "-" .. keys[1]:lower():gsub("[_.]", "-")
 end
 -- Only known parameters are copied, because the value of another field may be a secret.
 local body, given, defaults, parameters = type(request.body) == "table" and request.body or {}, {}, {}, {}

@@ -86,9 +86,9 @@ end
 local function check_key(keys)
   if #keys > 1 then return "the header Idempotency-Key must be sent once, not " .. #keys .. " times" end
   local key = keys[1]
-  if type(key) ~= "string" or #key > 40 or not key:find("^[a-z0-9]") or not key:find("[a-z0-9]$")
-      or key:find("[^a-z0-9%-]") then
-    return "the header Idempotency-Key must be 1 to 40 characters of a-z, 0-9 and -, and cannot start or end with -"
+  if type(key) ~= "string" or #key > 40 or not key:find("^%w") or not key:find("%w$") or key:find("[^%w_.%-]") then
+    return "the header Idempotency-Key must be 1 to 40 letters, digits, '-', '_' and '.', "
+      .. "with a letter or digit at the start and end"
   end
 end
 

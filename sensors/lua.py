@@ -89,7 +89,8 @@ def naming(prefix: str, parameters: Iterable[Parameter] = ()) -> str:
     first. Second, a JSON null would arrive as the string "null" instead of being treated as absent.
     """
     return (
-        f'local keys = event.header["Idempotency-Key"]\nevent.run = keys and "{prefix}" .. tostring(keys[1]) or ""\n'
+        'local keys = event.header["Idempotency-Key"]\n'
+        f'event.run = keys and "{prefix}" .. tostring(keys[1]):lower():gsub("[_.]", "-") or ""\n'
     ) + (normalizing(parameters) if parameters else "return event\n")
 
 

@@ -97,6 +97,7 @@ end
 
 for name, value in pairs(type(event.body) == "table" and event.body or {}) do
   local form = form_of[name]
+  if value == 0 or value == 1 then value = value == 0 and "0" or "1" end
   if form and type(value) == "string" and #value <= 4096 then
     local text = value:match("[^ \t\r\n].*") or ""
     text = text:match("^.*[^ \t\r\n]") or ""

@@ -11,8 +11,8 @@ from eventsources.triggerable import Runbook
 from sensors.probe import with_probe
 
 LIMIT = 128 * 1024
-SPLIT_ABOVE = LIMIT // 2 - 4096
-"""Half of the limit, less the longer names on a shared bus."""
+SPLIT_ABOVE = LIMIT * 5 // 8 - 4096
+"""Five eighths of the limit, less the longer names on a shared bus."""
 
 
 def size_of(sensor: dict[str, Any]) -> int:

@@ -15,15 +15,16 @@ import click
 
 from eventsources.scopes import SCOPES, route_scopes
 from steps.clients.kube.api import Object
-from steps.clients.kube.workflows import instance_labels
-from steps.core.polling import poll
+from steps.clients.kube.workflows import instance_labels, is_over
+from steps.core.polling import now, poll
 from steps.core.terminal import escape_controls, unescaped
 from tiphys.argo.arguments import declared, errors_by_rules, scheduled, workflow
 from tiphys.argo.nodes import phase_of
 from tiphys.clients.cluster import Cluster, address, is_internal
 from tiphys.commands import completion
-from tiphys.errors import Forbidden, NotFound, ToolError
+from tiphys.errors import Forbidden, NotFound, ToolError, Unreachable
 from tiphys.kubeconfig_options import kubeconfig_options
+from tiphys.runs.keys import find_run, normalize_key, require_same_request, resolve_name
 from tiphys.runs.wrapping import fitted
 
 if TYPE_CHECKING:
@@ -137,7 +138,7 @@ def submit(
 @_runbook
 @_mysql_cluster
 @_parameters
-@click.option("--key", help="Idempotency key. The run is named RUNBOOK-KEY and starts only once. [default: random]")
+@click.option("--key", help="Idempotency key of this one request. The run is named RUNBOOK-KEY. [default: random]")
 @click.option("--url", help="Base URL of the webhooks. [default: the local platform]")
 @_wait
 @_timeout
@@ -159,19 +160,26 @@ def trigger(
     """Start a run of RUNBOOK through its webhook, as a monitoring system would."""
     from tiphys.runs.webhook import post
 
-    template, values, _ = _check_parameters(cluster, template, _with_cluster(pairs, mysql_cluster))
-    if url is None:
-        if cluster.where.platform is None:
-            raise ToolError("the webhook URL of this cluster is not known: add --url https://...")
-        url = f"http://127.0.0.1:{cluster.where.platform.webhook_port}"
-    if key is not None and not KEY.fullmatch(key):
-        raise ToolError(
-            f"{key!r} is not a valid key: use 1 to 40 characters from a-z, 0-9 and -, with no - at the start or end"
-        )
+    template, values, rules = _check_parameters(cluster, template, _with_cluster(pairs, mysql_cluster))
+    url = _local_webhook_url(cluster) if url is None else url
+    key = None if key is None else _checked_key(key)
+    earlier = find_run(cluster, f"{template}-{key}") if key else None
     bearer = _webhook_token(cluster, route_scopes().get(template, "changes"))
     posted = post(url, template, values, token=bearer, key=key or secrets.token_hex(4))
+    if key:
+        # Argo Events answers every request with success, so only the run shows to which request the key belongs.
+        defaults = {name: rule.default for name, rule in rules.items() if rule.default is not None}
+        try:
+            require_same_request(_wait_for_creation(cluster, posted.workflow), template, values, defaults)
+        except (NotFound, Forbidden, Unreachable):
+            if then_wait or output == "json":
+                raise
+            click.echo(f"{posted.workflow} cannot be read yet, so it was not compared with this request", err=True)
+    state = "already exists" if posted.duplicate else "started"
+    if earlier is not None:
+        state = f"already exists: it was created at {earlier['metadata']['creationTimestamp']}, before this request"
     if output is None and then_wait:
-        click.echo(f"{posted.workflow} {'already exists' if posted.duplicate else 'started'}", err=True)
+        click.echo(f"{posted.workflow} {state}", err=True)
     if then_wait:
         _follow(cluster, posted.workflow, timeout, output, appear=30.0, verbose=verbose)
     if output == "json":
@@ -179,8 +187,22 @@ def trigger(
     elif output == "name":
         click.echo(posted.workflow)
     else:
-        state = "already exists" if posted.duplicate else "started"
         click.echo(f"{posted.workflow} {state}; follow it with `tiphys wait {posted.workflow} -n {cluster.namespace}`")
+
+
+def _local_webhook_url(cluster: Cluster) -> str:
+    if cluster.where.platform is None:
+        raise ToolError("the webhook URL of this cluster is not known: add --url https://...")
+    return f"http://127.0.0.1:{cluster.where.platform.webhook_port}"
+
+
+def _checked_key(typed: str) -> str:
+    if not KEY.fullmatch(key := normalize_key(typed)):
+        raise ToolError(
+            f"{typed!r} is not a valid key: use 1 to 40 letters, digits, '-', '_' and '.', with a letter or digit at "
+            "the start and end"
+        )
+    return key
 
 
 @click.command()
@@ -192,9 +214,20 @@ def trigger(
 def wait(cluster: Cluster, name: str, timeout: float | None, output: str | None, verbose: bool = False) -> None:
     """Wait for run NAME to end.
 
-    Exits with 0 if the run succeeds, and 1 if it fails.
+    Exits with 0 if the run succeeds, and 1 if it fails or its key was also used for a different request.
     """
-    _follow(cluster, name, timeout, output, verbose=verbose)
+    from tiphys.runs.undelivered import CONFLICT_SECONDS, require_one_request
+
+    name = resolve_name(cluster, name)
+    deadline = now() + (CONFLICT_SECONDS if timeout is None else min(timeout, CONFLICT_SECONDS))
+
+    def check(run: Object) -> None:
+        require_one_request(cluster, run, max(deadline - now(), 0.0))
+
+    with suppress(Unreachable):  # `follow` retries, and explains the error.
+        if run := find_run(cluster, name):
+            require_one_request(cluster, run, max(deadline - now(), 0.0) if is_over(run) else 0.0)
+    _follow(cluster, name, timeout, output, verbose=verbose, check=check)
 
 
 @click.command(epilog='\b\nExample:\n  curl -H "Authorization: Bearer $(tiphys token)" ...')
@@ -223,6 +256,7 @@ def resume(cluster: Cluster, name: str, pairs: tuple[str, ...]) -> None:
     """
     from tiphys.runs.resuming import resume
 
+    name = resolve_name(cluster, name)
     resume(cluster, name, _parse_parameters(pairs))
     click.echo(f"{name} resumed")
 
@@ -234,6 +268,7 @@ def stop(cluster: Cluster, name: str) -> None:
     """Stop run NAME and let it clean up."""
     from tiphys.runs.resuming import stop
 
+    name = resolve_name(cluster, name)
     if stop(cluster, name, "Stop") == "Stop":
         click.echo(f"{name} is stopping and will clean up")
     else:
@@ -248,6 +283,7 @@ def terminate(cluster: Cluster, name: str) -> None:
     """Terminate run NAME immediately, without cleaning up. Prefer `tiphys stop`."""
     from tiphys.runs.resuming import stop
 
+    name = resolve_name(cluster, name)
     stop(cluster, name, "Terminate")
     click.echo(f"{name} is terminating without cleanup; the reap and prune-backups schedules will clean up later")
     _remove_lost_steps(cluster, name)
@@ -286,7 +322,7 @@ def logs(cluster: Cluster, name: str, following: bool, step: str | None, raw: bo
         label = "" if raw else f"{click.style(escape_controls(step_name), fg='cyan')} "
         click.echo(label + escape_controls(line if raw else readable(line)), unescaped(sys.stdout))
 
-    (follow_logs if following else print_logs)(cluster, name, step, write)
+    (follow_logs if following else print_logs)(cluster, resolve_name(cluster, name), step, write)
 
 
 @click.command()
@@ -306,6 +342,7 @@ def report(cluster: Cluster, name: str, out: Path | None, as_json: bool, html: P
 
     from tiphys.runs.reports import fetch, written
 
+    name = resolve_name(cluster, name)
     run = cluster.workflow(name)
     paths = {path.name: path for path in fetch(cluster, run, out or Path("out") / name)}
     if as_json:
@@ -420,9 +457,19 @@ def _print_object(run: Object, output: str | None, sentence: str) -> None:
 
 
 def _follow(
-    cluster: Cluster, name: str, timeout: float | None, output: str | None, appear: float = 3.0, verbose: bool = False
+    cluster: Cluster,
+    name: str,
+    timeout: float | None,
+    output: str | None,
+    appear: float = 3.0,
+    verbose: bool = False,
+    check: Callable[[Object], None] | None = None,
 ) -> None:
-    """Follow a run until it ends, print the run or its outputs, and exit with a code that reflects its result."""
+    """Follow a run until it ends, print the run or its outputs, and exit with a code that reflects its result.
+
+    Args:
+        check: Function that receives the finished run, and raises an error if its result must not be reported.
+    """
     from tiphys.runs.following import follow
     from tiphys.runs.reports import artifacts
 
@@ -435,6 +482,8 @@ def _follow(
             err=True,
         )
         sys.exit(130)
+    if check:
+        check(run)
     if output == "json":
         click.echo(json.dumps(run, indent=2))
     elif output == "name":
@@ -466,10 +515,12 @@ def _print_summary(run: Object, leave_out: Sequence[str] = (), verbose: bool = T
 
 def _wait_for_creation(cluster: Cluster, name: str, seconds: float = 30.0) -> Object:
     """Wait until an accepted webhook call has created its run, and return the run."""
+    from tiphys.runs.following import LETTER_SECONDS, POLL_SECONDS
     from tiphys.runs.undelivered import require_no_letter
 
-    for _ in poll(seconds, interval=0.1):
-        with suppress(NotFound):
-            return cluster.workflow(name)
-    require_no_letter(cluster, name)
+    for elapsed in poll(seconds, interval=POLL_SECONDS):
+        with suppress(NotFound, Unreachable):
+            return cluster.get("workflows", name)
+        if elapsed > LETTER_SECONDS:
+            require_no_letter(cluster, name)
     return cluster.workflow(name)

@@ -43,6 +43,11 @@ class DeadLetter:
     arguments: Mapping[str, str] | None
     reason: str = ""
 
+    @property
+    def is_rejected(self) -> bool:
+        """Whether the event is invalid. Its parameters may then be incomplete."""
+        return bool(self.reason)
+
 
 def read(config_map: Mapping[str, Any]) -> DeadLetter:
     """Parse a dead letter (the record of an event that started no run), tolerating missing or edited fields."""
@@ -76,7 +81,7 @@ def matches_run(letter: DeadLetter, workflow: Mapping[str, Any]) -> bool:
     spec = workflow.get("spec") or {}
     return (
         bool(letter.workflow)
-        and not letter.reason
+        and not letter.is_rejected
         and workflow["metadata"]["name"] == letter.workflow
         and (spec.get("workflowTemplateRef") or {}).get("name") == letter.template
         and arguments_of(workflow) == letter.arguments

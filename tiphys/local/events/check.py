@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from eventsources.nulls import GITHUB_FILTER, WEBHOOK_FILTER
 from tiphys.local.events.calendar import CalendarError, parse
 from tiphys.local.events.delivery import UNITS, Backoff
 from tiphys.local.events.paths import PathError, split_path
@@ -59,6 +60,13 @@ def _unknown(path: str, values: dict[str, Any], supported: set[str]) -> list[str
     return [f"{path}.{name}: not supported by the local gateway" for name in sorted(set(values) - supported)]
 
 
+def _only(path: str, value: object, *supported: object) -> list[str]:
+    """Check an optional field in a language that the gateway does not interpret. It knows only Tiphys's own values."""
+    return (
+        [] if value in (None, *supported) else [f"{path}: the local gateway supports only the value that Tiphys sets"]
+    )
+
+
 def _event_source(spec: dict[str, Any]) -> list[str]:
     errors = _unknown("spec", spec, {"webhook", "calendar", "github", "resource"} | MEANINGLESS["EventSource"])
     for name, watch in (spec.get("resource") or {}).items():
@@ -67,13 +75,16 @@ def _event_source(spec: dict[str, Any]) -> list[str]:
         errors += _calendar(f"spec.calendar.{name}", calendar)
     for name, webhook in (spec.get("webhook") or {}).items():
         path = f"spec.webhook.{name}"
-        errors += _unknown(path, webhook, _WEBHOOK) + _listener(path, webhook)
+        errors += _unknown(path, webhook, _WEBHOOK | {"filter"}) + _listener(path, webhook)
+        errors += _only(f"{path}.filter", webhook.get("filter"), WEBHOOK_FILTER)
         errors += _secret(
             f"{path}.authSecret", webhook.get("authSecret"), "a token is required to authenticate callers"
         )
     for name, github in (spec.get("github") or {}).items():
         path, webhook = f"spec.github.{name}", github.get("webhook") or {}
-        errors += _unknown(path, github, _GITHUB) + _unknown(f"{path}.webhook", webhook, _WEBHOOK - {"authSecret"})
+        errors += _unknown(path, github, _GITHUB | {"filter"})
+        errors += _only(f"{path}.filter", github.get("filter"), GITHUB_FILTER)
+        errors += _unknown(f"{path}.webhook", webhook, _WEBHOOK - {"authSecret"})
         errors += _listener(f"{path}.webhook", webhook)
         errors += _secret(
             f"{path}.webhookSecret", github.get("webhookSecret"), "a secret is required to verify signatures"

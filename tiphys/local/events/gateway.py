@@ -9,6 +9,7 @@ import logging
 from contextlib import suppress
 from http import HTTPStatus
 from typing import Any
+from urllib.parse import parse_qs
 
 from aiohttp import web
 
@@ -33,6 +34,7 @@ BODY_SECONDS = 10.0
 """Timeout for receiving a request body."""
 POLL_SECONDS = 1.0
 """Timeout for asking the API server whether a triggered Workflow's name is already in use."""
+_FORM = "application/x-www-form-urlencoded"
 
 
 class HttpProblem(Exception):
@@ -98,7 +100,7 @@ class Gateway:
         if endpoint.metadata:
             event["metadata"] = endpoint.metadata
         try:
-            return await self._accept(endpoint, event)
+            return await self._accept(endpoint, event, body)
         except EventIgnored as ignored:
             if endpoint.is_github or endpoint.metadata.get("may-be-ignored") == "true":
                 # Respond with success, because some senders routinely send events that match no filter.
@@ -161,7 +163,8 @@ class Gateway:
                 f"the body was not received within {BODY_SECONDS:.0f} s; send the request again",
             ) from error
 
-    async def _accept(self, endpoint: Endpoint, event: dict[str, Any]) -> dict[str, Any]:
+    async def _accept(self, endpoint: Endpoint, event: dict[str, Any], body: bytes) -> dict[str, Any]:
+        _check_nulls(endpoint, event)
         sensors = self._directory.sensors(endpoint.namespace)
         try:
             triggered = trigger_workflows(sensors, endpoint.source, endpoint.event, event)
@@ -175,7 +178,11 @@ class Gateway:
                     HTTPStatus.SERVICE_UNAVAILABLE, f"a Sensor was rejected: {sensor_errors[0]}", faults=sensor_errors
                 ) from refusal
             raise HttpProblem(HTTPStatus.BAD_REQUEST, refusal.reason) from refusal
-        results = [await self._start(workflow) for workflow in triggered]
+        if event.get("header", {}).get("Content-Type") == [_FORM]:
+            # Argo Events answers with 200, and its Sensor then rejects the JSON, which has become a field's name.
+            self._reject(endpoint, event | {"body": parse_qs(body.decode(), keep_blank_values=True)})
+            return {"ignored": "the body was sent as a form; send Content-Type: application/json"}
+        results = [await self._start(endpoint, workflow) for workflow in triggered]
         self._worker.wake()
         return (
             {**results[0], "workflows": [result["workflow"] for result in results]} if len(results) > 1 else results[0]
@@ -186,7 +193,7 @@ class Gateway:
         for letter in trigger_letters(sensors, endpoint.source, endpoint.event, event):
             self._worker.write_letter(endpoint.event, letter.workflow, letter.delivery)
 
-    async def _start(self, triggered: TriggeredWorkflow) -> dict[str, Any]:
+    async def _start(self, endpoint: Endpoint, triggered: TriggeredWorkflow) -> dict[str, Any]:
         """Store a Workflow, or report it as a duplicate if it has already been stored or created."""
         workflow = triggered.workflow
         meta, name = workflow["metadata"], workflow["spec"]["workflowTemplateRef"]["name"]
@@ -225,6 +232,9 @@ class Gateway:
         else:
             duplicate, is_same = True, existing_fingerprint == fingerprint(workflow)
         if not is_same:
+            if triggered.dead_letter:
+                delivery = {"retryStrategy": triggered.delivery.get("letterRetries")}
+                self._worker.write_letter(endpoint.event, triggered.dead_letter, delivery)
             raise HttpProblem(
                 HTTPStatus.CONFLICT,
                 f"run {run_name} already exists with different parameters; use a new Idempotency-Key to start a new "
@@ -246,6 +256,17 @@ class Gateway:
         except (ApiError, TimeoutError) as error:
             log.warning("workflow-lookup-failed", extra={"workflow": name, "error": str(error)})
             return None
+
+
+def _check_nulls(endpoint: Endpoint, event: dict[str, Any]) -> None:
+    """Refuse an event that the EventSource's filter drops. As in Argo Events, it leaves no dead letter."""
+    parameters = event["body"].get("client_payload") if endpoint.is_github else event["body"]
+    if endpoint.drops_nulls and isinstance(parameters, dict):
+        for name, value in parameters.items():
+            if value is None:
+                raise HttpProblem(
+                    HTTPStatus.BAD_REQUEST, f"parameter {name[:60]!r} is null; give it a value or omit it"
+                )
 
 
 def _headers(request: web.BaseRequest) -> dict[str, list[str]]:

@@ -33,6 +33,7 @@ class Endpoint:
         secret: Name and key of the Secret that contains the bearer token or GitHub's signing secret.
         is_github: Whether requests are authenticated by a GitHub signature instead of a bearer token.
         metadata: Metadata that the EventSource adds to each event.
+        drops_nulls: Whether the webhook has its filter from :mod:`eventsources.nulls`.
     """
 
     namespace: str
@@ -42,6 +43,7 @@ class Endpoint:
     secret: tuple[str, str]
     metadata: dict[str, str]
     is_github: bool = False
+    drops_nulls: bool = False
 
 
 @dataclass(frozen=True)
@@ -116,7 +118,8 @@ def endpoints(sources: list[Object]) -> dict[str, Endpoint]:
 
 def _endpoint(namespace: str, source: str, event: str, webhook: Object, secret: Object, definition: Object) -> Endpoint:
     limit = int(webhook.get("maxPayloadSize") or DEFAULT_LIMIT)
-    return Endpoint(namespace, source, event, limit, (secret["name"], secret["key"]), definition.get("metadata") or {})
+    reference, metadata = (secret["name"], secret["key"]), definition.get("metadata") or {}
+    return Endpoint(namespace, source, event, limit, reference, metadata, drops_nulls=bool(definition.get("filter")))
 
 
 class Directory:

@@ -106,7 +106,9 @@ def test_200_concurrent_posts_create_200_runs(platform: Settings) -> None:
     ("body", "reason"),
     [
         ({}, "'cluster' is missing"),
-        ({"cluster": None}, "'cluster' is missing"),
+        ({"cluster": None}, "'cluster' is null"),
+        ({"cluster": "demo", "dry-run": None}, "'dry-run' is null"),
+        ({"cluster": "demo", "dryrun": None}, "'dryrun' is null"),
         ({"cluster": 5}, "'cluster': must be a string"),
         ({"cluster": {"a": "b"}}, "'cluster': must be a single value"),
         ({"cluster": ["demo"]}, "'cluster': must be a single value"),
@@ -148,7 +150,7 @@ def test_rejected_request_does_not_use_up_its_key(platform: Settings) -> None:
     assert (good.status, good.json["duplicate"]) == (200, False)
 
 
-@pytest.mark.parametrize("key", ["", "-a", "a-", "A", "a_b", "a.b", "x" * 41, "{{workflow.name}}"])
+@pytest.mark.parametrize("key", ["", "-a", "a-", "a_", "a/b", "x" * 41, "{{workflow.name}}"])
 def test_a_bad_key_is_refused(platform: Settings, key: str) -> None:
     response = call(platform.webhook_port, PATH, {"cluster": "demo"}, key=key)
     assert response.status == 400 and "Idempotency-Key" in response.error

@@ -241,7 +241,7 @@ def test_trigger_goes_through_the_webhook_with_a_key(platform: Settings) -> None
     shown = call(platform, "trigger", "test-drill", "-p", "cluster=demo", "-o", "json")
     labels = json.loads(shown.stdout)["metadata"]["labels"]
     assert labels["tiphys.dev/trigger"] == "webhook"
-    assert call(platform, *args[:4], "--key", "Not_a_key").returncode == 1
+    assert call(platform, *args[:4], "--key", "Not a key").returncode == 1
 
 
 @pytest.mark.usefixtures("gateway")

@@ -24,7 +24,7 @@ def sixty(module, monkeypatch):
     monkeypatch.setattr(module, "triggerable", lambda: SIXTY)
     sensors = module.build_all()
     assert len({each["metadata"]["name"] for each in sensors}) == len(sensors) > 1
-    assert all(size_of(each) < LIMIT / 2 for each in move_to_shared_bus(sensors, "n" * 30, "argo-events"))
+    assert all(size_of(each) < LIMIT * 5 / 8 for each in move_to_shared_bus(sensors, "n" * 30, "argo-events"))
     return [each | {"metadata": each["metadata"] | {"namespace": "tiphys"}} for each in sensors]
 
 

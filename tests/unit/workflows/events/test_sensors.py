@@ -10,23 +10,28 @@ from typing import Any
 import pytest
 import yaml
 
+from eventsources.github import build as build_github_source
+from eventsources.nulls import GITHUB_FILTER, WEBHOOK_FILTER
 from eventsources.runbooks import build as build_event_source
 from eventsources.triggerable import NARROWED, WITHHELD, Runbook, runbook_of, triggerable
 from sensors.calendar import build as build_calendar
 from sensors.github import build as build_github
-from sensors.lua import environment, lua_class, script
+from sensors.lua import environment, lua_class, naming, script
 from sensors.runbooks import build as build_sensor
 from sensors.runbooks import sensor
+from steps.clients.kube.workflows import arguments_of
 from steps.core.parameters import CLUSTER_NAME, NAMESPACE_NAME, OBJECT_NAME, Parameter, Text
-from steps.core.runbook import priority_of
+from steps.core.runbook import declarations, priority_of
 from steps.runbooks.reap.dead_letters import LABEL, matches_run, read
 from tests.help import PROJECT
 from tests.help.local.gateway import DRILL, template
 from tests.help.workflows.rendered_templates import built
+from tiphys.commands.runs import NAME
 from tiphys.local.events.check import alternatives, check
 from tiphys.local.events.delivery import Backoff
 from tiphys.local.events.lua import ScriptError, run
 from tiphys.local.events.triggers import EventRefused, trigger_workflows
+from tiphys.runs.keys import normalize_key
 
 BASE = PROJECT / "manifests/base"
 RUNBOOKS = [*triggerable(), DRILL]
@@ -91,8 +96,31 @@ def test_idempotency_key_is_the_suffix_of_the_run_name(runbook: Runbook) -> None
     assert len(f"{runbook.name}-") + 40 <= 63
 
 
+@pytest.mark.parametrize("key", ["72D3162E-CC78-11E3-81AB-4C9367DC0958", "Release_1.2"])
+def test_sensor_and_command_line_give_a_key_the_same_name(key: str) -> None:
+    longest = max(RUNBOOKS, key=lambda runbook: len(runbook.name))
+    name = started(longest, good_body(longest), key)["metadata"]["name"]
+    assert name == f"{longest.name}-{normalize_key(key)}" and NAME.fullmatch(name)
+    assert run(naming(f"{longest.name}-"), event({}, key)).value["run"] == name
+
+
+@pytest.mark.parametrize(("number", "text"), [(1, "true"), (0, "false")])
+def test_one_and_zero_are_booleans(number: int, text: str) -> None:
+    assert arguments_of(started(DRILL, {"cluster": "demo", "dry-run": number}))["dry-run"] == text
+    assert "is not one of" in reason(DRILL, {"cluster": "demo", "dry-run": number + 2})
+
+
+def test_event_sources_drop_null_before_any_change() -> None:
+    routes = build_event_source()["spec"]["webhook"]
+    for name in routes.keys() & declarations().keys():
+        if declarations()[name].dry_run or declarations()[name].needs_approval:
+            assert routes[name]["filter"] == WEBHOOK_FILTER, name
+    assert "filter" not in routes["backup"] and "filter" not in routes["alertmanager"]
+    assert build_github_source()["spec"]["github"]["dispatch"]["filter"] == GITHUB_FILTER
+
+
 @EACH
-@pytest.mark.parametrize("key", ["", "-a", "a-", "A", "a b", "a\n", "ä", "x" * 41, "{{workflow.name}}"])
+@pytest.mark.parametrize("key", ["", "-a", "a-", "a.", "a b", "a\n", "ä", "x" * 41, "{{workflow.name}}"])
 def test_a_bad_key_is_refused(runbook: Runbook, key: str) -> None:
     assert "Idempotency-Key" in reason(runbook, good_body(runbook), key)
 

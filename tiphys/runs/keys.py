@@ -1,0 +1,47 @@
+"""Idempotency keys: the run that a key names, and the one request to which that run belongs."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+
+from steps.clients.kube.api import Object
+from steps.clients.kube.workflows import arguments_of, template_of
+from tiphys.clients.cluster import Cluster, safe
+from tiphys.errors import Forbidden, NotFound, ToolError
+
+
+def normalize_key(typed: str) -> str:
+    """Return a key as it appears in the name of its run. sensors/event.lua does the same."""
+    return re.sub("[_.]", "-", typed.lower())
+
+
+def resolve_name(cluster: Cluster, typed: str) -> str:
+    """Return the name of a run whose key may be written as it was sent."""
+    # Kubernetes allows dots in a name, so a run that was not started by an event may have them.
+    is_exact = "." in typed and find_run(cluster, typed) is not None
+    return typed if is_exact else normalize_key(typed)
+
+
+def find_run(cluster: Cluster, name: str) -> Object | None:
+    """Return a run, or None if it does not exist or the user may not read it."""
+    with suppress(NotFound, Forbidden):
+        return cluster.get("workflows", safe(name, "run"))
+    return None
+
+
+def require_same_request(run: Object, template: str, values: Mapping[str, str], defaults: Mapping[str, str]) -> None:
+    """Raise ToolError unless `run` is the result of a request for `template` with the normalized `values`."""
+    actual = {**defaults, **arguments_of(run), "runbook": template_of(run)}
+    requested = {**defaults, **values, "runbook": template}
+    differences = [
+        f"{name} is {actual.get(name, '')!r}, not {value!r}"
+        for name, value in requested.items()
+        if actual.get(name) != value
+    ]
+    if differences:
+        raise ToolError(
+            f"this request started nothing, because its key belongs to another one: in the run "
+            f"{run['metadata']['name']}, {'; '.join(differences)}. Send it again with a new --key"
+        )
