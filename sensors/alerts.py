@@ -14,6 +14,7 @@ from eventsources import watch
 from eventsources.manifest import manifest
 from eventsources.triggerable import Runbook
 from sensors.delivery import with_rejections
+from sensors.expiry import with_expiry
 from sensors.probe import with_probe
 from sensors.runbooks import SERVICE_ACCOUNT, trigger
 from steps.core.declare import StepCommand
@@ -45,7 +46,9 @@ def _sensor() -> dict[str, Any]:
             _dependency(dispatch_failure.NAME, watch.NAME, watch.EVENT, "failure.lua"),
         ],
         triggers=[
-            _trigger(dispatch_alerts.dispatch_alerts, dispatch_alerts.TRIGGER),
+            # An alert may be mapped to a disruptive runbook. A failure starts only a report, whose repairs follow from
+            # the cluster's present state.
+            with_expiry(_trigger(dispatch_alerts.dispatch_alerts, dispatch_alerts.TRIGGER), dispatch_alerts.NAME),
             _trigger(dispatch_failure.dispatch_failure, dispatch_failure.TRIGGER),
         ],
     )

@@ -1,6 +1,7 @@
 -- Turns the global `event` into the fields of a run (ok) or of a rejection (bad). Both have the data of a dead letter.
 -- The argument is the runbook of the webhook's route. A GitHub delivery names its own.
 local name = ...
+local dependency = name or "dispatch"
 local function call(variable, ...) return assert(loadstring(os.getenv("TIPHYS_" .. variable)))(...) end
 local runbooks, is_elsewhere = call("RULES")
 local request = event
@@ -50,4 +51,5 @@ end
 letter.defaults = "{" .. table.concat(defaults, ",") .. "}"
 local spec = {workflowTemplateRef = {name = name}, priority = rules.priority}
 if #parameters > 0 then spec.arguments = {parameters = parameters} end
-return {ok = true, run = run, prefix = name .. "-", spec = spec, letter = letter}
+local expiring = rules.expires and dependency or "none"
+return {ok = true, run = run, prefix = name .. "-", spec = spec, letter = letter, expiring = expiring}

@@ -15,6 +15,7 @@ from functools import cache
 from pathlib import Path
 
 from eventsources.triggerable import Runbook
+from sensors.expiry import expires
 from steps.core.parameters import Parameter, Text
 from steps.core.parameters.spelling import RELEASES
 from steps.core.runbook import priority_of
@@ -57,6 +58,7 @@ def shared_environment(runbooks: Sequence[Runbook], everything: Sequence[Runbook
                 rule["text"] = _Code(f"t[{texts.setdefault(_table(_text_rule(parameter.text)), len(texts) + 1)}]")
             items.append(f"r[{rules.setdefault(_table(rule), len(rules) + 1)}]")
         items += [f"{key}={value}" for key, value in priority_of(runbook.name).items()]
+        items += ["expires=true"] if expires(runbook.name) else []
         lists.append(f"[{_value(runbook.name)}]={{{','.join(items)}}}")
     tables = {"t": list(texts), "r": list(rules), "own": lists}
     code = "".join(f"local {name} = {{\n" + ",\n".join(items) + "}\n" for name, items in tables.items())

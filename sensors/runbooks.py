@@ -15,6 +15,7 @@ from eventsources.manifest import manifest
 from eventsources.runbooks import NAME as EVENT_SOURCE
 from eventsources.triggerable import Runbook, triggerable
 from sensors.delivery import copied, dead_letter, delivery, with_rejections
+from sensors.expiry import expires, with_expiry_by_event
 from sensors.lua import shared_environment, transform
 from sensors.size import split
 from steps.core.runbook import priority_of
@@ -60,6 +61,7 @@ def checking_sensor(source: str, scripts: dict[str, str], variables: dict[str, s
         **delivery(conditions, dead_letter("run", origin), copied(names, "letter", "data", raw=True)),
         "template": {"name": "run", "conditions": conditions, "k8s": action},
     }
+    with_expiry_by_event(start, [name for name in names if expires(name)])
     pod = events_pod(SERVICE_ACCOUNT, variables)
     result = manifest("Sensor", source, template=pod, dependencies=list(dependencies), triggers=[start])
     return with_rejections(result, dependencies, origin)

@@ -15,10 +15,13 @@ spec:
     replicas: 1
     # The default of 1MB is too small for a request with 500 alerts from Grafana.
     maxPayload: 4MB
-    # Above 128 MiB, the stream discards its oldest events. Argo Events reads maxBytes only as a plain number.
+    # Above each limit, the stream discards its oldest events. The defaults depend on the controller's configuration.
+    # Argo Events reads maxBytes only as a plain number.
     streamConfig: |
       replicas: 1
       maxBytes: 134217728
+      maxMsgs: 50000
+      maxAge: 168h
     # Without a volume, the streams are lost with the pod, and running EventSources and Sensors do not recreate them.
     persistence:
       accessMode: ReadWriteOnce

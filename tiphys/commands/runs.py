@@ -15,7 +15,7 @@ import click
 
 from eventsources.scopes import SCOPES, route_scopes
 from steps.clients.kube.api import Object
-from steps.clients.kube.workflows import instance_labels, is_over
+from steps.clients.kube.workflows import instance_labels
 from steps.core.polling import now, poll
 from steps.core.terminal import escape_controls, unescaped
 from tiphys.argo.arguments import declared, errors_by_rules, scheduled, workflow
@@ -24,7 +24,7 @@ from tiphys.clients.cluster import Cluster, address, is_internal
 from tiphys.commands import completion
 from tiphys.errors import Forbidden, NotFound, ToolError, Unreachable
 from tiphys.kubeconfig_options import kubeconfig_options
-from tiphys.runs.keys import find_run, normalize_key, require_same_request, resolve_name
+from tiphys.runs import keys
 from tiphys.runs.wrapping import fitted
 
 if TYPE_CHECKING:
@@ -163,14 +163,14 @@ def trigger(
     template, values, rules = _check_parameters(cluster, template, _with_cluster(pairs, mysql_cluster))
     url = _local_webhook_url(cluster) if url is None else url
     key = None if key is None else _checked_key(key)
-    earlier = find_run(cluster, f"{template}-{key}") if key else None
+    earlier = keys.find_run(cluster, f"{template}-{key}") if key else None
     bearer = _webhook_token(cluster, route_scopes().get(template, "changes"))
     posted = post(url, template, values, token=bearer, key=key or secrets.token_hex(4))
     if key:
         # Argo Events answers every request with success, so only the run shows to which request the key belongs.
         defaults = {name: rule.default for name, rule in rules.items() if rule.default is not None}
         try:
-            require_same_request(_wait_for_creation(cluster, posted.workflow), template, values, defaults)
+            keys.require_same_request(_wait_for_creation(cluster, posted.workflow), template, values, defaults)
         except (NotFound, Forbidden, Unreachable):
             if then_wait or output == "json":
                 raise
@@ -197,7 +197,7 @@ def _local_webhook_url(cluster: Cluster) -> str:
 
 
 def _checked_key(typed: str) -> str:
-    if not KEY.fullmatch(key := normalize_key(typed)):
+    if not KEY.fullmatch(key := keys.normalize_key(typed)):
         raise ToolError(
             f"{typed!r} is not a valid key: use 1 to 40 letters, digits, '-', '_' and '.', with a letter or digit at "
             "the start and end"
@@ -216,17 +216,12 @@ def wait(cluster: Cluster, name: str, timeout: float | None, output: str | None,
 
     Exits with 0 if the run succeeds, and 1 if it fails or its key was also used for a different request.
     """
-    from tiphys.runs.undelivered import CONFLICT_SECONDS, require_one_request
-
-    name = resolve_name(cluster, name)
-    deadline = now() + (CONFLICT_SECONDS if timeout is None else min(timeout, CONFLICT_SECONDS))
+    name = keys.resolve_name(cluster, name)
+    deadline = now() + (keys.CONFLICT_SECONDS if timeout is None else min(timeout, keys.CONFLICT_SECONDS))
 
     def check(run: Object) -> None:
-        require_one_request(cluster, run, max(deadline - now(), 0.0))
+        keys.require_one_request(cluster, run, max(deadline - now(), 0.0))
 
-    with suppress(Unreachable):  # `follow` retries, and explains the error.
-        if run := find_run(cluster, name):
-            require_one_request(cluster, run, max(deadline - now(), 0.0) if is_over(run) else 0.0)
     _follow(cluster, name, timeout, output, verbose=verbose, check=check)
 
 
@@ -256,7 +251,7 @@ def resume(cluster: Cluster, name: str, pairs: tuple[str, ...]) -> None:
     """
     from tiphys.runs.resuming import resume
 
-    name = resolve_name(cluster, name)
+    name = keys.resolve_name(cluster, name)
     resume(cluster, name, _parse_parameters(pairs))
     click.echo(f"{name} resumed")
 
@@ -268,7 +263,7 @@ def stop(cluster: Cluster, name: str) -> None:
     """Stop run NAME and let it clean up."""
     from tiphys.runs.resuming import stop
 
-    name = resolve_name(cluster, name)
+    name = keys.resolve_name(cluster, name)
     if stop(cluster, name, "Stop") == "Stop":
         click.echo(f"{name} is stopping and will clean up")
     else:
@@ -283,7 +278,7 @@ def terminate(cluster: Cluster, name: str) -> None:
     """Terminate run NAME immediately, without cleaning up. Prefer `tiphys stop`."""
     from tiphys.runs.resuming import stop
 
-    name = resolve_name(cluster, name)
+    name = keys.resolve_name(cluster, name)
     stop(cluster, name, "Terminate")
     click.echo(f"{name} is terminating without cleanup; the reap and prune-backups schedules will clean up later")
     _remove_lost_steps(cluster, name)
@@ -322,7 +317,7 @@ def logs(cluster: Cluster, name: str, following: bool, step: str | None, raw: bo
         label = "" if raw else f"{click.style(escape_controls(step_name), fg='cyan')} "
         click.echo(label + escape_controls(line if raw else readable(line)), unescaped(sys.stdout))
 
-    (follow_logs if following else print_logs)(cluster, resolve_name(cluster, name), step, write)
+    (follow_logs if following else print_logs)(cluster, keys.resolve_name(cluster, name), step, write)
 
 
 @click.command()
@@ -342,7 +337,7 @@ def report(cluster: Cluster, name: str, out: Path | None, as_json: bool, html: P
 
     from tiphys.runs.reports import fetch, written
 
-    name = resolve_name(cluster, name)
+    name = keys.resolve_name(cluster, name)
     run = cluster.workflow(name)
     paths = {path.name: path for path in fetch(cluster, run, out or Path("out") / name)}
     if as_json:
@@ -465,25 +460,19 @@ def _follow(
     verbose: bool = False,
     check: Callable[[Object], None] | None = None,
 ) -> None:
-    """Follow a run until it ends, print the run or its outputs, and exit with a code that reflects its result.
-
-    Args:
-        check: Function that receives the finished run, and raises an error if its result must not be reported.
-    """
+    """Follow a run until it ends, print the run or its outputs, and exit with a code that reflects its result."""
     from tiphys.runs.following import follow
     from tiphys.runs.reports import artifacts
 
     target = f"{name} -n {cluster.namespace}"
     try:
-        run = follow(cluster, name, timeout=timeout, appear=appear, verbose=verbose)
+        run = follow(cluster, name, timeout=timeout, appear=appear, verbose=verbose, check=check)
     except KeyboardInterrupt:
         click.echo(
             f"{name} is still running. Follow it with `tiphys wait {target}`, or stop it with `tiphys stop {target}`",
             err=True,
         )
         sys.exit(130)
-    if check:
-        check(run)
     if output == "json":
         click.echo(json.dumps(run, indent=2))
     elif output == "name":

@@ -21,7 +21,7 @@ def undelivered(cluster: Cluster, forget: tuple[str, ...], output: str | None) -
     """List accepted events that did not start a run.
 
     An invalid event is shown with the reason for its rejection. A valid one is shown with the command that starts its
-    run, whose creation failed, for example because of a quota. Neither is retried.
+    run. It has expired, its key was in use, or the run could not be created, as with a full quota. None is retried.
     """
     from tiphys.runs.undelivered import as_json, dead_letters, dropped, lines
     from tiphys.runs.undelivered import forget as remove

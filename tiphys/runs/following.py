@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import sys
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from textwrap import shorten, wrap
@@ -80,13 +80,22 @@ class Display(Protocol):
         """Stop the display, leaving its last state on the screen."""
 
 
-def follow(cluster: Cluster, name: str, *, timeout: float | None, appear: float = 3.0, verbose: bool = False) -> Object:
+def follow(
+    cluster: Cluster,
+    name: str,
+    *,
+    timeout: float | None,
+    appear: float = 3.0,
+    verbose: bool = False,
+    check: Callable[[Object], None] | None = None,
+) -> Object:
     """Display a run until it ends, and return the final Workflow.
 
     Args:
         timeout: Maximum wait in seconds, or None for no limit.
         appear: Seconds to wait for the run to be created. A webhook responds before its run exists.
         verbose: Whether to show all of Argo's nodes, and each change of their state.
+        check: Function that gets the finished run before it is shown, and raises an error if it is the wrong one.
 
     Raises:
         ToolError: The run did not end in time, or the API server was unreachable for too long.
@@ -101,6 +110,8 @@ def follow(cluster: Cluster, name: str, *, timeout: float | None, appear: float 
             try:
                 workflow = cluster.workflow(name)
                 last_response = elapsed
+                if check and phase_of(workflow) in OVER:
+                    check(workflow)
                 step_messages.poll(workflow)
                 step_messages.explain_wait(workflow)
                 display.show(workflow, step_messages)

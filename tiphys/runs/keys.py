@@ -3,13 +3,20 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Mapping
 from contextlib import suppress
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import arguments_of, template_of
+from steps.cluster.model.labels import TRIGGER_LABEL
+from steps.core.polling import poll
 from tiphys.clients.cluster import Cluster, safe
-from tiphys.errors import Forbidden, NotFound, ToolError
+from tiphys.errors import Forbidden, NotFound, ToolError, Unreachable
+from tiphys.runs.undelivered import other_request
+
+CONFLICT_SECONDS = 10.0
+"""Time in which the dead letter of a reused key appears. The Sensor first retries the request for a few seconds."""
 
 
 def normalize_key(typed: str) -> str:
@@ -45,3 +52,26 @@ def require_same_request(run: Object, template: str, values: Mapping[str, str], 
             f"this request started nothing, because its key belongs to another one: in the run "
             f"{run['metadata']['name']}, {'; '.join(differences)}. Send it again with a new --key"
         )
+
+
+def require_one_request(cluster: Cluster, run: Object, seconds: float) -> None:
+    """Raise ToolError if a different request has used the key of `run`, whose result may then not be the caller's.
+
+    Args:
+        seconds: Time to wait for the dead letter of such a request, if a request with a key can have started the run.
+    """
+    name, undelivered = run["metadata"]["name"], f"tiphys undelivered -n {cluster.namespace}"
+    if not name.startswith(f"{template_of(run)}-"):
+        return
+    may_have_key = (run["metadata"].get("labels") or {}).get(TRIGGER_LABEL) in ("webhook", "github")
+    try:
+        for _ in poll(seconds if may_have_key else 0.0, interval=1):
+            if letter := other_request(cluster, run):
+                raise ToolError(
+                    f"the key of {name} was used for two different requests, and that of {letter.since} started "
+                    f"nothing. `{undelivered}` shows it; send it again with a new key. To follow the existing run "
+                    f"instead, first run `{undelivered} --forget {letter.name}`"
+                )
+    except (Forbidden, Unreachable) as error:
+        if may_have_key:
+            print(f"Warning: {name} may belong to an earlier request with its key: {error.message}", file=sys.stderr)

@@ -6,16 +6,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from steps.clients.kube.api import Object
-from steps.cluster.model.labels import TRIGGER_LABEL
-from steps.core.polling import poll
 from steps.core.text import wrapped
 from steps.runbooks.reap.dead_letters import DROPPED, LABEL, DeadLetter, dropped_count, matches_run, read
 from tiphys.clients.cluster import ARGO, Cluster, path_to
 from tiphys.errors import Forbidden, NotFound, ToolError, Unreachable
 from tiphys.runs.printed import submit_command
-
-CONFLICT_SECONDS = 10.0
-"""Time in which the dead letter of a reused key appears. The Sensor first retries the request for a few seconds."""
 
 
 def dead_letters(cluster: Cluster, namespace: str = "") -> list[DeadLetter]:
@@ -33,41 +28,26 @@ def dead_letters(cluster: Cluster, namespace: str = "") -> list[DeadLetter]:
 
 def require_no_letter(cluster: Cluster, run: str) -> None:
     """Raise ToolError with the reason if the event that should have started `run` has become a dead letter."""
-    if letters := _letters_for(cluster, run):
-        letter = letters[-1]
-        why = f"was rejected: {letter.reason}" if letter.reason else "is valid, but the API server refused the run"
-        see = f"See `tiphys undelivered -n {cluster.namespace}`"
-        raise ToolError(_plain(f"{run} was not started. Its event of {letter.since} {why}. {see}"))
+    with suppress(Forbidden, Unreachable):
+        if letters := _letters_for(cluster, run):
+            letter = max(letters, key=lambda each: each.since)
+            why = f"was rejected: {letter.reason}" if letter.reason else "is valid, but the API server refused the run"
+            see = f"See `tiphys undelivered -n {cluster.namespace}`"
+            raise ToolError(_plain(f"{run} was not started. Its event of {letter.since} {why}. {see}"))
 
 
-def require_one_request(cluster: Cluster, run: Object, seconds: float = 0.0) -> None:
-    """Raise ToolError if a different request has used the key of `run`, whose result may then not be the caller's.
-
-    Args:
-        seconds: Time to wait for the dead letter of such a request, if an event with a key can have started the run.
-    """
+def other_request(cluster: Cluster, run: Object) -> DeadLetter | None:
+    """Return the dead letter of a request that has the key of `run`, but is not the request that started it."""
     metadata = run["metadata"]
-    may_have_key = (metadata.get("labels") or {}).get(TRIGGER_LABEL) in ("webhook", "github")
-    for _ in poll(seconds if may_have_key else 0.0, interval=1):
-        for letter in _letters_for(cluster, metadata["name"]):
-            was_corrected = letter.is_rejected and letter.since <= metadata["creationTimestamp"]
-            if not was_corrected and not matches_run(letter, run):
-                command = f"tiphys undelivered -n {cluster.namespace}"
-                raise ToolError(
-                    _plain(
-                        f"the key of {metadata['name']} was used for two different requests, and that of "
-                        f"{letter.since} started nothing. `{command}` shows it; send it again with a new key. To "
-                        f"follow the existing run instead, first run `{command} --forget {letter.name}`"
-                    )
-                )
+    for letter in _letters_for(cluster, metadata["name"]):
+        was_corrected = letter.is_rejected and letter.since <= metadata["creationTimestamp"]
+        if not was_corrected and not matches_run(letter, run):
+            return letter
+    return None
 
 
 def _letters_for(cluster: Cluster, run: str) -> list[DeadLetter]:
-    """Return the dead letters that name a run, oldest first, or none if they cannot be read."""
-    with suppress(Forbidden, Unreachable):
-        letters = [each for each in map(read, cluster.list("configmaps", LABEL)) if each.workflow == run]
-        return sorted(letters, key=lambda each: each.since)
-    return []
+    return [each for each in map(read, cluster.list("configmaps", LABEL)) if each.workflow == run]
 
 
 def dropped(cluster: Cluster, *, reset: bool = False) -> int:
@@ -92,12 +72,14 @@ def lines(letters: Sequence[DeadLetter], namespace: str = "") -> list[str]:
         output.append(
             _plain(f"{letter.name}  {letter.since}  {letter.template} by {letter.origin or 'an event'}{run_name}")
         )
-        if letter.reason:
+        if letter.is_rejected:
             # Print no command. It would lack the rejected field, which may be a misspelled dry-run.
             values = " ".join(f"{name}={value}" for name, value in letter.parameters.items())
             for line in filter(None, (f"rejected: {letter.reason}", values and f"known parameters: {values}")):
                 output += wrapped(_plain(line), "    ", indent=6)
             continue
+        if letter.is_expired:
+            output += wrapped(f"expired: {letter.reason}. To start it now:", "    ", indent=6)
         output.append(
             _plain(f"    {submit_command(letter.template, namespace, **letter.parameters)}").removesuffix(" --wait")
         )

@@ -1,4 +1,4 @@
-"""Dead letters: ConfigMaps that record the events that the Sensor rejected, or whose run it could not create.
+"""Dead letters: ConfigMaps that record the events that were invalid or too old, or whose run could not be created.
 
 Argo Events also writes a dead letter for a duplicate event, because it treats the API server's "already exists"
 response as a failure. The `reap` step deletes the dead letters of such duplicates.
@@ -18,6 +18,11 @@ LABEL = "tiphys.dev/undelivered"
 """Label that marks a ConfigMap as a dead letter. Its value is the origin of the event."""
 DROPPED = "tiphys-dropped-events"
 """ConfigMap whose key `count` is the number of dead letters that `reap` has deleted because of its limits."""
+LIFETIME_SECONDS = 3600
+"""Age above which an event no longer starts a runbook that changes or disrupts a cluster."""
+EXPIRED = "expired"
+"""Key of a dead letter whose value is "true" if the event was older than that."""
+EXPIRED_REASON = "the event was more than an hour old when it reached the Sensor"
 
 
 @dataclass(frozen=True)
@@ -31,7 +36,8 @@ class DeadLetter:
         workflow: The requested run name. Empty if the API server was to generate one.
         parameters: The event's parameters, as strings.
         arguments: All parameters of the run, including defaults. None if they cannot be parsed.
-        reason: Why the event was rejected. It is empty for a valid event.
+        reason: Why the event was rejected. It is empty for a valid event that has not expired.
+        is_expired: Whether the event is valid, but was too old.
     """
 
     name: str
@@ -42,11 +48,12 @@ class DeadLetter:
     parameters: Mapping[str, str]
     arguments: Mapping[str, str] | None
     reason: str = ""
+    is_expired: bool = False
 
     @property
     def is_rejected(self) -> bool:
         """Whether the event is invalid. Its parameters may then be incomplete."""
-        return bool(self.reason)
+        return bool(self.reason) and not self.is_expired
 
 
 def read(config_map: Mapping[str, Any]) -> DeadLetter:
@@ -56,6 +63,7 @@ def read(config_map: Mapping[str, Any]) -> DeadLetter:
         _parse_parameters(data.get("parameters", "{}")),
         _parse_parameters(data.get("defaults", "{}")),
     )
+    is_expired = data.get(EXPIRED) == "true"
     return DeadLetter(
         str(metadata["name"]),
         str((metadata.get("labels") or {}).get(LABEL, "")),
@@ -64,7 +72,8 @@ def read(config_map: Mapping[str, Any]) -> DeadLetter:
         str(data.get("workflow") or ""),
         parameters or {},
         None if parameters is None or defaults is None else {**defaults, **parameters},
-        str(data.get("reason") or ""),
+        EXPIRED_REASON if is_expired else str(data.get("reason") or ""),
+        is_expired,
     )
 
 

@@ -326,7 +326,7 @@ def _prune_letters(
     """Delete the dead letters of duplicates and those above the limits, and return the number that remain."""
     kept, dropped = Counter[bool](), 0
     for letter in sorted(letters, key=lambda item: (item.since, item.name), reverse=True):
-        is_rejected = bool(letter.reason)
+        is_rejected = letter.is_rejected
         limit = MAX_REJECTED if is_rejected else MAX_DEAD_LETTERS
         request = {"letter": letter.name, "template": letter.template, "parameters": dict(letter.parameters)}
         with errors.collect(letter=letter.name):

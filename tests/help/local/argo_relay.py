@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import http.client
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 from tests.help.http_server import Quiet, serving
-from tests.help.local.gateway import call
 
 
 @contextmanager
@@ -19,11 +19,15 @@ def argo_relay(gateway_port: int, delay: float = 0.0) -> Iterator[int]:
     """
     deliveries: list[threading.Timer] = []
 
+    def forward(path: str, body: bytes, headers: dict[str, str]) -> None:
+        with closing(http.client.HTTPConnection("127.0.0.1", gateway_port, timeout=60)) as connection:
+            connection.request("POST", path, body, headers)
+            connection.getresponse().read()
+
     class Relay(Quiet):
         def do_POST(self) -> None:
             body = self.rfile.read(int(self.headers["Content-Length"]))
-            options = {"token": None, **self.headers}
-            deliveries.append(delivery := threading.Timer(delay, call, (gateway_port, self.path, body), options))
+            deliveries.append(delivery := threading.Timer(delay, forward, (self.path, body, dict(self.headers))))
             delivery.start()
             self.send_response(200)
             self.end_headers()

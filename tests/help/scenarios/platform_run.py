@@ -10,8 +10,8 @@ import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -24,6 +24,7 @@ from steps.clients.kube.connection import Connection
 from steps.cluster.model.client import Kube
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from steps.core import advice
+from tests.help.local.argo_relay import argo_relay
 from tests.help.local.platform import free_network, free_port
 from tests.help.programs.needed_programs import require
 from tests.help.suite.leftovers import new_platform_folder
@@ -117,8 +118,11 @@ class Platform:
         """Return by how much the route from the tests to MySQL can have prolonged an outage."""
         return 0
 
-    def webhook_url(self) -> AbstractContextManager[str]:
-        return nullcontext(f"http://127.0.0.1:{self.webhook_port}")
+    @contextmanager
+    def webhook_url(self) -> Iterator[str]:
+        """Yield the URL of a webhook that answers as Argo Events does."""
+        with argo_relay(self.webhook_port) as port:
+            yield f"http://127.0.0.1:{port}"
 
     def other_storage_class(self) -> AbstractContextManager[str]:
         return nullcontext("other")  # The local platform provisions a volume for any class.

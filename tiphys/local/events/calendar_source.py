@@ -26,7 +26,7 @@ from tiphys.local.api.informer import key_of
 from tiphys.local.events.calendar import parse_go_time
 from tiphys.local.events.routes import CalendarEndpoint, Directory
 from tiphys.local.events.store import CalendarEvent, PendingWorkflow, Store, StoreError
-from tiphys.local.events.triggers import EventRefused, trigger_workflows
+from tiphys.local.events.triggers import EventExpired, EventRefused, trigger_workflows
 from tiphys.local.events.worker import Worker
 
 log = logging.getLogger(__name__)
@@ -115,6 +115,8 @@ class CalendarSource:
         try:
             triggered = trigger_workflows(self._directory.sensors(namespace), name, source.event, event)
             workflows = [PendingWorkflow(0, item.workflow, item.dead_letter, item.delivery) for item in triggered]
+        except EventExpired as expired:
+            self._worker.write_letter(source.event, expired.letter.workflow, expired.letter.delivery)
         except EventRefused as refusal:
             reasons = [f"{event['eventTime']}: {refusal.reason}", *self._directory.faults(namespace)]
             log.warning("calendar-event-ignored", extra={"calendar": source.event, "reasons": reasons})

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from eventsources.nulls import GITHUB_FILTER, WEBHOOK_FILTER
+from sensors.expiry import IS_EXPIRED, KIND_IF_IN_TIME
 from tiphys.local.events.calendar import CalendarError, parse
 from tiphys.local.events.delivery import UNITS, Backoff
 from tiphys.local.events.paths import PathError, split_path
@@ -12,7 +13,7 @@ from tiphys.local.events.paths import PathError, split_path
 _WEBHOOK = {"endpoint", "method", "port", "authSecret", "maxPayloadSize", "metadata", "url"}
 _GITHUB = {"webhook", "webhookSecret", "contentType", "events", "repositories", "organizations", "active", "metadata"}
 _CALENDAR = {"schedule", "interval", "timezone", "exclusionDates", "persistence", "metadata"}
-_TRIGGER_SOURCE = {"dependencyName", "dataKey", "useRawData", "value"}
+_TRIGGER_SOURCE = {"dependencyName", "dataKey", "useRawData", "value", "contextTemplate"}
 _K8S = {"operation", "source", "parameters"}
 
 MEANINGLESS = {
@@ -161,7 +162,10 @@ def _sensor(spec: dict[str, Any]) -> list[str]:
 
 
 def _trigger(path: str, trigger: dict[str, Any], dependencies: set[str]) -> list[str]:
-    errors = _unknown(path, trigger, {"template", "retryStrategy", "atLeastOnce", "rateLimit", "dlqTrigger"})
+    errors = _unknown(
+        path, trigger, {"template", "retryStrategy", "atLeastOnce", "rateLimit", "dlqTrigger", "parameters"}
+    )
+    errors += _parameters(path, trigger)
     errors += _retries(f"{path}.retryStrategy", trigger.get("retryStrategy"))
     errors += _rate(f"{path}.rateLimit", trigger.get("rateLimit"))
     template = trigger.get("template") or {}
@@ -174,7 +178,8 @@ def _trigger(path: str, trigger: dict[str, Any], dependencies: set[str]) -> list
     dlq_trigger, path = trigger.get("dlqTrigger"), f"{path}.dlqTrigger"
     if dlq_trigger is None:
         return errors
-    errors += _unknown(path, dlq_trigger, {"template", "retryStrategy", "atLeastOnce"})
+    errors += _unknown(path, dlq_trigger, {"template", "retryStrategy", "atLeastOnce", "parameters"})
+    errors += _parameters(path, dlq_trigger)
     if not (trigger.get("atLeastOnce") and dlq_trigger.get("atLeastOnce")):
         errors.append(f"{path}: Argo Events requires atLeastOnce: true on both the trigger and its dlqTrigger")
     errors += _retries(f"{path}.retryStrategy", dlq_trigger.get("retryStrategy"))
@@ -220,7 +225,12 @@ def _template(path: str, template: dict[str, Any], kind: str, operation: str = "
     metadata = resource.get("metadata") or {}
     if not (metadata.get("name") or metadata.get("generateName")):
         errors.append(f"{path}.source.resource.metadata: name or generateName is required")
-    for index, parameter in enumerate(k8s.get("parameters") or []):
+    return errors + _parameters(path, k8s)
+
+
+def _parameters(path: str, owner: dict[str, Any]) -> list[str]:
+    errors = []
+    for index, parameter in enumerate(owner.get("parameters") or []):
         errors += _parameter(f"{path}.parameters[{index}]", parameter)
     return errors
 
@@ -229,7 +239,8 @@ def _parameter(path: str, parameter: dict[str, Any]) -> list[str]:
     errors = _unknown(path, parameter, {"src", "dest", "operation"})
     source = parameter.get("src") or {}
     errors += _unknown(f"{path}.src", source, _TRIGGER_SOURCE)
-    if "dataKey" not in source and "value" not in source:
+    errors += _only(f"{path}.src.contextTemplate", source.get("contextTemplate"), KIND_IF_IN_TIME, IS_EXPIRED)
+    if not source.keys() & {"dataKey", "value", "contextTemplate"}:
         errors.append(f"{path}.src: dataKey or value is required; passing the whole event is not supported")
     if parameter.get("operation", "overwrite") not in ("", "append", "prepend", "overwrite"):
         errors.append(f"{path}.operation: {parameter['operation']!r}; expected append, prepend or overwrite")

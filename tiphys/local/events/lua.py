@@ -33,7 +33,7 @@ world.string = copy(string, "byte", "char", "find", "format", "gmatch", "gsub", 
   "reverse", "sub", "upper")
 world.table = copy(table, "concat", "insert", "remove", "sort", "maxn")
 world.math = copy(math, "abs", "ceil", "floor", "huge", "max", "min", "fmod", "pow", "sqrt")
-world.os = {getenv = function(name) return getenv[name] end}
+world.os = {getenv = function(name) return getenv[name] end, time = os.time}
 local compile = loadstring
 function world.loadstring(text)
   -- Reject bytecode, which could escape the sandbox.

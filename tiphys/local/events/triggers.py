@@ -8,12 +8,15 @@ from __future__ import annotations
 
 import copy
 import json
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
+from sensors.expiry import IS_EXPIRED, KIND_IF_IN_TIME
 from steps.clients.kube.api import Object
+from steps.runbooks.reap.dead_letters import EXPIRED, EXPIRED_REASON, LIFETIME_SECONDS
 from tiphys.local.events.check import alternatives, environment
 from tiphys.local.events.lua import ScriptError, run
 from tiphys.local.events.paths import PathError, as_text, look_up, set_value
@@ -31,6 +34,14 @@ class EventIgnored(EventRefused):
     """A valid event did not pass the filters of any Sensor, and the filters gave no reason for rejecting it."""
 
 
+class EventExpired(EventRefused):
+    """An event is too old to start its Workflow. Its dead letter is the ConfigMap in `letter.workflow`."""
+
+    def __init__(self, letter: TriggeredWorkflow):
+        super().__init__(EXPIRED_REASON)
+        self.letter = letter
+
+
 @dataclass(frozen=True)
 class TriggeredWorkflow:
     """A Workflow that an event has triggered.
@@ -39,7 +50,7 @@ class TriggeredWorkflow:
         workflow: The Workflow to create, with its namespace set.
         dead_letter: Object to create if the Workflow cannot be created, or None if the trigger has no dlqTrigger.
         delivery: The trigger's ``retryStrategy`` and ``rateLimit``. ``letterRetries`` holds the retry strategy of the
-            dlqTrigger.
+            dlqTrigger, and ``expires`` the Unix time after which the Workflow must not be created.
     """
 
     sensor: str
@@ -49,7 +60,9 @@ class TriggeredWorkflow:
     delivery: Object = field(default_factory=dict)
 
 
-def trigger_workflows(sensors: list[Object], source: str, name: str, event: Object) -> list[TriggeredWorkflow]:
+def trigger_workflows(
+    sensors: list[Object], source: str, name: str, event: Object, age: float = 0.0
+) -> list[TriggeredWorkflow]:
     """Return the Workflows that an event triggers.
 
     Args:
@@ -57,33 +70,34 @@ def trigger_workflows(sensors: list[Object], source: str, name: str, event: Obje
         source: Name of the EventSource.
         name: Name of the event within the EventSource.
         event: Event data, with header, body and metadata.
+        age: Seconds since the EventSource received the event.
 
     Raises:
         EventRefused: No Workflow was triggered. The exception carries the first reason that a filter gave.
         EventIgnored: The filters excluded the event without giving a reason.
     """
-    triggered, reasons, listening = [], [], False
+    triggered, refusals, listening = [], [], False
     for sensor in sensors:
         for dependency, trigger in _listening(sensor, source, name):
             listening = True
             try:
                 if (filtered_event := _filter_event(dependency, event, _variables(sensor))) is not None:
-                    triggered.append(_build(sensor, trigger, {dependency["name"]: filtered_event}))
+                    triggered.append(_build(sensor, trigger, {dependency["name"]: filtered_event}, age))
             except EventRefused as refusal:
-                reasons.append(refusal.reason)
+                refusals.append(refusal)
     if triggered:
         return triggered
     if not listening:
         raise EventRefused(f"no Sensor listens to event {name!r} of EventSource {source!r}; see `kubectl get sensors`")
-    if not any(reasons):
+    if not refusals:
         raise EventIgnored("the event did not match the filters of any Sensor")
-    raise EventRefused(next(filter(None, reasons)))
+    raise refusals[0]
 
 
 def trigger_patches(sensors: list[Object], source: str, name: str, event: Object) -> list[Object]:
     """Return the ConfigMap patches that an event triggers. Only resource events can trigger them."""
     return [
-        _resource(sensor, trigger["template"], {dependency["name"]: event})
+        _resource(sensor, trigger, {dependency["name"]: event})
         for sensor in sensors
         for dependency, trigger in _listening(sensor, source, name, ("patch", "ConfigMap"))
         if _filter_event(dependency, event, {}) is not None
@@ -135,23 +149,32 @@ def _filter_event(dependency: Object, event: Object, variables: Mapping[str, str
     return event
 
 
-def _build(sensor: Object, trigger: Object, events: Mapping[str, Object]) -> TriggeredWorkflow:
-    workflow, dead_letter = _resource(sensor, trigger["template"], events), None
+def _build(sensor: Object, trigger: Object, events: Mapping[str, Object], age: float = 0.0) -> TriggeredWorkflow:
+    names, dead_letter = (sensor["metadata"]["name"], trigger["template"]["name"]), None
     delivery: Object = {name: trigger[name] for name in ("retryStrategy", "rateLimit") if name in trigger}
     if dlq_trigger := trigger.get("dlqTrigger"):
-        dead_letter = _resource(sensor, dlq_trigger["template"], events)
+        dead_letter = _resource(sensor, dlq_trigger, events, age)
         delivery["letterRetries"] = dlq_trigger.get("retryStrategy")
-    return TriggeredWorkflow(sensor["metadata"]["name"], trigger["template"]["name"], workflow, dead_letter, delivery)
+    expired = (dead_letter or {}).get("data", {}).get(EXPIRED)
+    if expired == "false":
+        delivery["expires"] = time.time() - age + LIFETIME_SECONDS
+    try:
+        return TriggeredWorkflow(*names, _resource(sensor, trigger, events, age), dead_letter, delivery)
+    except EventRefused as refusal:
+        if dead_letter and expired == "true":
+            letter = TriggeredWorkflow(*names, dead_letter, delivery={"retryStrategy": delivery["letterRetries"]})
+            raise EventExpired(letter) from refusal
+        raise
 
 
-def _resource(sensor: Object, template: Object, events: Mapping[str, Object]) -> Object:
-    """Build the resource of a trigger template, with its parameters filled in from the events by dependency."""
-    resource: Object = copy.deepcopy(template["k8s"]["source"]["resource"])
-    for parameter in template["k8s"].get("parameters") or []:
+def _with_parameters(target: Object, owner: Object, name: str, events: Mapping[str, Object], age: float) -> Object:
+    """Return a copy of `target`, with the parameters of `owner` filled in from the events by dependency."""
+    resource = copy.deepcopy(target)
+    for parameter in owner.get("parameters") or []:
         event = events.get(parameter["src"].get("dependencyName"))
         if event is None and "value" not in parameter["src"]:
             continue
-        value: Any = _resolve(parameter["src"], event or {})
+        value: Any = _resolve(parameter["src"], event or {}, age)
         if (operation := parameter.get("operation")) in ("append", "prepend"):
             try:
                 existing = as_text(look_up(resource, parameter["dest"]))
@@ -161,9 +184,15 @@ def _resource(sensor: Object, template: Object, events: Mapping[str, Object]) ->
         try:
             set_value(resource, parameter["dest"], value)
         except PathError as error:
-            raise EventRefused(
-                f"could not apply the parameters of Sensor trigger {template['name']}: {error}"
-            ) from error
+            raise EventRefused(f"could not apply the parameters of Sensor trigger {name}: {error}") from error
+    return resource
+
+
+def _resource(sensor: Object, trigger: Object, events: Mapping[str, Object], age: float = 0.0) -> Object:
+    """Build the resource of a trigger. The trigger's own parameters first change its template."""
+    name = trigger["template"]["name"]
+    k8s = _with_parameters(trigger["template"], trigger, name, events, age)["k8s"]
+    resource = _with_parameters(k8s["source"]["resource"], k8s, name, events, age)
     meta = resource["metadata"]
     if not meta.get("name"):
         # Treat an empty `metadata.name` as unset, as the API server does.
@@ -171,13 +200,19 @@ def _resource(sensor: Object, template: Object, events: Mapping[str, Object]) ->
     meta.setdefault("namespace", sensor["metadata"]["namespace"])
     labels = {
         "events.argoproj.io/sensor": sensor["metadata"]["name"],
-        "events.argoproj.io/trigger": template["name"],
+        "events.argoproj.io/trigger": name,
     }
     meta["labels"] = {**(meta.get("labels") or {}), **labels}
     return resource
 
 
-def _resolve(source: Object, event: Object) -> Any:
+def _resolve(source: Object, event: Object, age: float) -> Any:
+    if source.get("contextTemplate") == IS_EXPIRED:
+        return as_text(age > LIFETIME_SECONDS)
+    if source.get("contextTemplate") == KIND_IF_IN_TIME:
+        if age > LIFETIME_SECONDS:
+            raise EventRefused(EXPIRED_REASON)
+        return "Workflow"
     if "dataKey" not in source:
         return source["value"]
     try:

@@ -3,7 +3,7 @@
 Argo Events sends an event to the dead letter trigger when its retries are exhausted, regardless of the error. In this
 worker, only requests that the API server rejects use up retries. The worker retries indefinitely while the server is
 unreachable or reports a temporary error. If a trigger has no dead letter trigger, rejected requests are also retried
-indefinitely, unless the Workflow's name is already in use.
+indefinitely, unless the Workflow's name is already in use. An event that expires meanwhile becomes a dead letter.
 """
 
 from __future__ import annotations
@@ -11,12 +11,14 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import logging
+import math
 import secrets
 import time
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from steps.runbooks.reap.dead_letters import EXPIRED, EXPIRED_REASON
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists, ApiError
 from tiphys.local.events.delivery import Backoff, RateLimiter
@@ -49,6 +51,10 @@ class Failure:
     reason: str
     is_permanent: bool
     is_taken: bool = False
+
+
+def _is_expired(pending: PendingWorkflow) -> bool:
+    return bool(time.time() > pending.delivery.get("expires", math.inf))
 
 
 class Worker:
@@ -115,6 +121,8 @@ class Worker:
             await self._store.refused(pending.identity)
             return
         dead_letter = dict(pending.dead_letter)
+        if _is_expired(pending):
+            dead_letter["data"] = dead_letter["data"] | {EXPIRED: "true"}
         # Use a deterministic name, so that a retry after a crash does not create a second dead letter.
         suffix = hashlib.sha256(f"{pending.identity} {meta['namespace']} {meta['name']}".encode()).hexdigest()[:10]
         dead_letter["metadata"] = {
@@ -148,6 +156,8 @@ class Worker:
         pause, pauses = FIRST_PAUSE, limit.pauses() if limit else None
         while True:
             await self._limit_rate(pending)
+            if resource == "workflows" and _is_expired(pending):
+                return Failure(EXPIRED_REASON, is_permanent=True)
             labels = {**meta.get("labels", {}), "events.argoproj.io/action-timestamp": str(int(time.time() * 1000))}
             async with self._slots:
                 failure = await self._create(resource, {**obj, "metadata": {**meta, "labels": labels}})

@@ -10,6 +10,8 @@ spec:
     streamConfig: |
       replicas: 3
       maxBytes: 134217728
+      maxMsgs: 50000
+      maxAge: 168h
     persistence:
       accessMode: ReadWriteOnce
       volumeSize: 5Gi

@@ -9,3 +9,5 @@ spec:
     streamConfig: |
       replicas: 1
       maxBytes: 134217728
+      maxMsgs: 50000
+      maxAge: 168h

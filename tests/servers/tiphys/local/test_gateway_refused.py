@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from eventsources.runbooks import event_source
 from eventsources.triggerable import Runbook
 from sensors.runbooks import sensor
-from steps.runbooks.reap.dead_letters import LABEL, read
+from steps.runbooks.reap.dead_letters import LABEL, LIFETIME_SECONDS, read
 from tests.help.local.apiserver import ApiServer
 from tests.help.local.gateway import (
     DRILL,
@@ -31,6 +31,7 @@ from tests.help.waiting import eventually, eventually_async
 from tiphys.cli import cli
 from tiphys.local.api.client import Kube
 from tiphys.local.events.store import Store
+from tiphys.local.events.triggers import trigger_workflows
 from tiphys.local.events.worker import Worker
 
 pytestmark = pytest.mark.variation
@@ -144,3 +145,19 @@ async def test_existing_run_with_other_parameters_is_not_treated_as_delivered(
         )
         assert [store.find("tiphys", name) is None for name in ("ours", "theirs", "taken")] == [False, True, True]
         await store.close()
+
+
+async def test_event_that_expires_in_the_store_becomes_a_dead_letter(own_api: ApiServer, tmp_path: Path) -> None:
+    settings = with_webhook_port(own_api)
+    sensors = [sensor([DRILL]) | {"metadata": {"name": "runbooks", "namespace": "tiphys"}}]
+    [item] = trigger_workflows(sensors, "runbooks", DRILL.name, {"header": {}, "body": BODY}, age=LIFETIME_SECONDS)
+    async with Kube.from_home(settings.home) as kube:
+        await kube.wait_ready(60)
+        store = Store(tmp_path / "events.sqlite")
+        await store.accept(item.workflow, item.dead_letter, item.delivery)
+        working = asyncio.create_task(Worker(kube, store).run())
+        await eventually_async(lambda: not store.waiting(), "the delivery")
+        working.cancel()
+        await store.close()
+        [letter] = await kube.list("configmaps", "tiphys", labels=LABEL)
+        assert read(letter).is_expired and not await kube.list("workflows", "tiphys")

@@ -18,7 +18,7 @@ from tests.help.orchestration.dead_letters import letter
 from tests.help.tiphys.runs_cli import Done, call, put_run
 from tests.help.waiting import eventually
 from tiphys.local.process.settings import Settings
-from tiphys.runs import following, undelivered
+from tiphys.runs import following, keys
 
 PATH, BODY = "/test-drill", {"cluster": "demo"}
 DRY_RUN = BODY | {"dry-run": "true"}
@@ -40,7 +40,7 @@ def port(request: pytest.FixtureRequest, platform: Settings) -> Iterator[int]:
 
 @pytest.fixture
 def without_pause(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(undelivered, "CONFLICT_SECONDS", 0.0)
+    monkeypatch.setattr(keys, "CONFLICT_SECONDS", 0.0)
 
 
 def trigger(platform: Settings, port: int, key: str, *options: str) -> Done:
@@ -80,7 +80,7 @@ def test_trigger_notices_a_request_that_was_still_on_the_bus(platform: Settings)
 
 @pytest.mark.variation
 def test_wait_fails_for_a_dead_letter_that_appears_later(platform: Settings, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(undelivered, "CONFLICT_SECONDS", 60.0)
+    monkeypatch.setattr(keys, "CONFLICT_SECONDS", 60.0)
     name = finish_dry_run(platform, "late")
     with argo_relay(platform.webhook_port, delay=2) as relay:
         assert post(relay, PATH, BODY, key="late").body == b"success"

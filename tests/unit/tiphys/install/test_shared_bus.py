@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from sensors.expiry import IS_EXPIRED, KIND_IF_IN_TIME
 from tiphys.errors import ToolError
 from tiphys.install import pack, parts
 from tiphys.install.shared_bus import TEAM, move_to_shared_bus, shared_name
@@ -104,11 +105,15 @@ def test_no_event_data_can_change_the_namespace_of_a_run_or_dead_letter(moved: l
     triggers = [trigger for sensor in of_kind(moved, "Sensor") for trigger in sensor["spec"]["triggers"]]
     assert triggers
     for action in (*triggers, *(trigger["dlqTrigger"] for trigger in triggers if "dlqTrigger" in trigger)):
-        assert "parameters" not in action, "these could rewrite the trigger itself"
         create = action["template"]["k8s"]
+        for parameter in action.get("parameters", []):
+            # These rewrite the trigger itself. They may only choose whether the event's age is checked.
+            assert parameter["dest"] == f"k8s.parameters.{len(create['parameters']) - 1}.src.dependencyName"
+            assert create["parameters"][-1]["src"]["contextTemplate"] in (KIND_IF_IN_TIME, IS_EXPIRED)
         assert create["source"]["resource"]["metadata"]["namespace"] == "shop"
         for parameter in create["parameters"]:
-            assert re.fullmatch(r"metadata\.(name|generateName)|(data|spec)(\..+)?", parameter["dest"])
+            is_expiry = (parameter["dest"], parameter["src"].get("contextTemplate")) == ("kind", KIND_IF_IN_TIME)
+            assert is_expiry or re.fullmatch(r"metadata\.(name|generateName)|(data|spec)(\..+)?", parameter["dest"])
 
 
 def test_sensors_listen_only_to_their_own_event_source(moved: list[Object]) -> None:

@@ -16,7 +16,7 @@ from eventsources.calendar import build as build_event_source
 from sensors.calendar import build as build_sensor
 from tiphys.local.events.calendar import go_time, parse, parse_go_time
 from tiphys.local.events.check import check
-from tiphys.local.events.triggers import EventRefused, trigger_workflows
+from tiphys.local.events.triggers import EventExpired, EventRefused, trigger_workflows
 from tiphys.local.process.cron_schedule import parse_schedule
 
 BERLIN, UTC_ZONE = ZoneInfo("Europe/Berlin"), ZoneInfo("UTC")
@@ -157,10 +157,13 @@ def test_times_round_trip_through_the_go_format() -> None:
 
 
 def run_of(event_time: object) -> str:
-    """Return the name of the run that the weekly calendar event starts at `event_time`."""
+    """Return the name of the run that the weekly calendar event requests at `event_time`."""
     sensor = copy.deepcopy(build_sensor())
     sensor["metadata"]["namespace"] = "tiphys"
-    (fired,) = trigger_workflows([sensor], "calendar", WEEKLY_GAME_DAY, {"eventTime": event_time})
+    try:
+        (fired,) = trigger_workflows([sensor], "calendar", WEEKLY_GAME_DAY, {"eventTime": event_time})
+    except EventExpired as expired:
+        return str(expired.letter.workflow["data"]["workflow"])
     assert fired.workflow["spec"] == {"workflowTemplateRef": {"name": "start-game-days"}}, (
         "the run must not name a target"
     )

@@ -86,7 +86,7 @@ def test_run_is_named_after_the_delivery_id() -> None:
 
 @pytest.mark.parametrize("delivery", ["", "a b", "{{workflow.name}}", "x" * 41])
 def test_invalid_delivery_id_is_rejected(delivery: str) -> None:
-    with pytest.raises(EventRefused, match="must be 1 to 40 characters"):
+    with pytest.raises(EventRefused, match="must be 1 to 40 letters"):
         started(github_event(dispatch("test-drill", {"cluster": "demo"}), delivery=delivery))
 
 

@@ -243,9 +243,8 @@ def test_every_trigger_has_retries_a_rate_limit_and_a_dead_letter() -> None:
         letter, workflow = (item["template"]["k8s"]["source"]["resource"] for item in (last, trigger))
         assert LABEL in letter["metadata"]["labels"] and "name" not in letter["metadata"]
         assert letter["data"]["template"] == workflow["spec"]["workflowTemplateRef"]["name"]
-        assert {item["src"]["dependencyName"] for item in last["template"]["k8s"]["parameters"]} == set(
-            alternatives(trigger)
-        )
+        copies = [item["src"] for item in last["template"]["k8s"]["parameters"] if "dataKey" in item["src"]]
+        assert {source["dependencyName"] for source in copies} == set(alternatives(trigger))
 
 
 @EACH
