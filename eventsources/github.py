@@ -10,8 +10,9 @@ from __future__ import annotations
 from typing import Any
 
 from eventsources.manifest import manifest, source_patch
-from eventsources.nulls import GITHUB_FILTER
+from eventsources.nulls import GITHUB_PARAMETERS, null_filter
 from eventsources.runbooks import PORT, with_tls
+from steps.core.runbook import declarations
 from workflows.building.security import events_pod
 
 NAME = "github"
@@ -31,6 +32,7 @@ LARGEST_BODY = 128 * 1024
 
 
 def build() -> dict[str, Any]:
+    parameters = [name for runbook in declarations().values() for name in runbook.webhook or ()]
     return manifest(
         "EventSource",
         NAME,
@@ -46,7 +48,7 @@ def build() -> dict[str, Any]:
                 },
                 "webhookSecret": SECRET,
                 "contentType": "json",
-                "filter": GITHUB_FILTER,
+                "filter": null_filter(GITHUB_PARAMETERS, parameters),
                 "events": ["repository_dispatch"],
                 "repositories": [{"owner": OWNER, "names": [REPOSITORY]}],
             }

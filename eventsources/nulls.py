@@ -1,17 +1,34 @@
-"""The EventSource filters that drop a request in which a parameter is null.
+"""The EventSource filter that drops a request in which null could select the real change.
 
 Argo Events removes null values before a Sensor's Lua script sees an event (``mapToTable`` in
-``pkg/sensors/dependencies/transform.go``), so `"dry-run": null` would select the default, which is the real change.
-Only the EventSource can tell null from an omission. It cannot mark an event, so the request leaves no dead letter.
+``pkg/sensors/dependencies/transform.go``), so `"dry-run": null` would count as an omission. Only the EventSource can
+tell the two apart. It cannot mark an event, so a dropped request leaves no dead letter.
 """
 
 from __future__ import annotations
 
+import json
+from collections.abc import Iterable
 
-def _without_nulls(parameters: str) -> dict[str, str]:
-    # A value that is not an object passes, so that the Sensor rejects it with a reason.
-    return {"expression": f"type({parameters}) != 'map' || nil not in values({parameters})"}
+WEBHOOK_PARAMETERS = "body"
+GITHUB_PARAMETERS = "body.client_payload"
 
 
-WEBHOOK_FILTER = _without_nulls("body")
-GITHUB_FILTER = _without_nulls("body.client_payload")
+def null_filter(field: str, parameters: Iterable[str]) -> dict[str, str]:
+    """Return a filter that passes null only for `parameters` other than dry-run, of which any other name may be a typo.
+
+    Args:
+        field: The part of the event that has the parameters. If it is not an object, the Sensor rejects the event.
+    """
+    nullable = json.dumps(sorted(set(parameters) - {"dry-run"}))
+    return {"expression": f"type({field}) != 'map' || all(keys({field}), {field}[#] != nil || # in {nullable})"}
+
+
+def nullable_parameters(event_filter: object, field: str) -> list[str] | None:
+    """Return the parameters for which a result of `null_filter` passes null, or None for any other filter."""
+    expression = event_filter.get("expression") if isinstance(event_filter, dict) else None
+    try:
+        parameters = list(json.loads(str(expression).rpartition("# in ")[2].removesuffix(")")))
+        return parameters if event_filter == null_filter(field, parameters) else None
+    except (ValueError, TypeError):
+        return None

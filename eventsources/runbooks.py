@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from eventsources.manifest import manifest, source_patch
-from eventsources.nulls import WEBHOOK_FILTER
+from eventsources.nulls import WEBHOOK_PARAMETERS, null_filter
 from eventsources.scopes import ALERTS_ROUTE, route_scopes
 from eventsources.triggerable import Runbook, triggerable
 from workflows.building.security import events_pod
@@ -67,13 +67,16 @@ def _endpoint(name: str) -> dict[str, Any]:
     }
 
 
+def _runbook_endpoint(runbook: Runbook) -> dict[str, Any]:
+    endpoint = _endpoint(runbook.name)
+    # For a backup or a check, a default does less harm than a request that is dropped without a record.
+    if route_scopes().get(runbook.name) != "harmless":
+        endpoint["filter"] = null_filter(WEBHOOK_PARAMETERS, [each.name for each in runbook.parameters])
+    return endpoint
+
+
 def event_source(runbooks: Iterable[Runbook]) -> dict[str, Any]:
-    endpoints = {runbook.name: _endpoint(runbook.name) for runbook in runbooks}
-    scopes = route_scopes()
-    for name, endpoint in endpoints.items():
-        # For a backup or a check, a default does less harm than a request that is dropped without a record.
-        if scopes.get(name) != "harmless":
-            endpoint["filter"] = WEBHOOK_FILTER
+    endpoints = {runbook.name: _runbook_endpoint(runbook) for runbook in runbooks}
     return manifest(
         "EventSource",
         NAME,

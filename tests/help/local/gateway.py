@@ -134,7 +134,7 @@ def call(
     **headers: str,
 ) -> Answer:
     """Send one request. A body that is not a string, bytes or an iterator is encoded as JSON."""
-    sent = {"Content-Type": "application/json", **headers}
+    sent = {"Content-Type": "application/x-www-form-urlencoded", **headers}
     if token is not None:
         sent["Authorization"] = f"Bearer {token}"
     if key is not None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from eventsources.nulls import GITHUB_FILTER, WEBHOOK_FILTER
+from eventsources.nulls import GITHUB_PARAMETERS, WEBHOOK_PARAMETERS, nullable_parameters
 from sensors.expiry import IS_EXPIRED, KIND_IF_IN_TIME
 from tiphys.local.events.calendar import CalendarError, parse
 from tiphys.local.events.delivery import UNITS, Backoff
@@ -61,11 +61,9 @@ def _unknown(path: str, values: dict[str, Any], supported: set[str]) -> list[str
     return [f"{path}.{name}: not supported by the local gateway" for name in sorted(set(values) - supported)]
 
 
-def _only(path: str, value: object, *supported: object) -> list[str]:
-    """Check an optional field in a language that the gateway does not interpret. It knows only Tiphys's own values."""
-    return (
-        [] if value in (None, *supported) else [f"{path}: the local gateway supports only the value that Tiphys sets"]
-    )
+def _event_filter(path: str, event_filter: object, field: str) -> list[str]:
+    is_supported = event_filter is None or nullable_parameters(event_filter, field) is not None
+    return [] if is_supported else [f"{path}: the local gateway supports only the filter that Tiphys sets"]
 
 
 def _event_source(spec: dict[str, Any]) -> list[str]:
@@ -77,14 +75,14 @@ def _event_source(spec: dict[str, Any]) -> list[str]:
     for name, webhook in (spec.get("webhook") or {}).items():
         path = f"spec.webhook.{name}"
         errors += _unknown(path, webhook, _WEBHOOK | {"filter"}) + _listener(path, webhook)
-        errors += _only(f"{path}.filter", webhook.get("filter"), WEBHOOK_FILTER)
+        errors += _event_filter(f"{path}.filter", webhook.get("filter"), WEBHOOK_PARAMETERS)
         errors += _secret(
             f"{path}.authSecret", webhook.get("authSecret"), "a token is required to authenticate callers"
         )
     for name, github in (spec.get("github") or {}).items():
         path, webhook = f"spec.github.{name}", github.get("webhook") or {}
         errors += _unknown(path, github, _GITHUB | {"filter"})
-        errors += _only(f"{path}.filter", github.get("filter"), GITHUB_FILTER)
+        errors += _event_filter(f"{path}.filter", github.get("filter"), GITHUB_PARAMETERS)
         errors += _unknown(f"{path}.webhook", webhook, _WEBHOOK - {"authSecret"})
         errors += _listener(f"{path}.webhook", webhook)
         errors += _secret(
@@ -239,7 +237,8 @@ def _parameter(path: str, parameter: dict[str, Any]) -> list[str]:
     errors = _unknown(path, parameter, {"src", "dest", "operation"})
     source = parameter.get("src") or {}
     errors += _unknown(f"{path}.src", source, _TRIGGER_SOURCE)
-    errors += _only(f"{path}.src.contextTemplate", source.get("contextTemplate"), KIND_IF_IN_TIME, IS_EXPIRED)
+    if source.get("contextTemplate") not in (None, KIND_IF_IN_TIME, IS_EXPIRED):
+        errors.append(f"{path}.src.contextTemplate: the local gateway supports only the templates that Tiphys sets")
     if not source.keys() & {"dataKey", "value", "contextTemplate"}:
         errors.append(f"{path}.src: dataKey or value is required; passing the whole event is not supported")
     if parameter.get("operation", "overwrite") not in ("", "append", "prepend", "overwrite"):

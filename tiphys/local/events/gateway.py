@@ -9,10 +9,10 @@ import logging
 from contextlib import suppress
 from http import HTTPStatus
 from typing import Any
-from urllib.parse import parse_qs
 
 from aiohttp import web
 
+from eventsources.nulls import GITHUB_PARAMETERS, WEBHOOK_PARAMETERS, nullable_parameters
 from tiphys.argo.arguments import parameter_errors
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError, NotFound
@@ -34,7 +34,6 @@ BODY_SECONDS = 10.0
 """Timeout for receiving a request body."""
 POLL_SECONDS = 1.0
 """Timeout for asking the API server whether a triggered Workflow's name is already in use."""
-_FORM = "application/x-www-form-urlencoded"
 
 
 class HttpProblem(Exception):
@@ -100,7 +99,7 @@ class Gateway:
         if endpoint.metadata:
             event["metadata"] = endpoint.metadata
         try:
-            return await self._accept(endpoint, event, body)
+            return await self._accept(endpoint, event)
         except EventIgnored as ignored:
             if endpoint.is_github or endpoint.metadata.get("may-be-ignored") == "true":
                 # Respond with success, because some senders routinely send events that match no filter.
@@ -163,7 +162,7 @@ class Gateway:
                 f"the body was not received within {BODY_SECONDS:.0f} s; send the request again",
             ) from error
 
-    async def _accept(self, endpoint: Endpoint, event: dict[str, Any], body: bytes) -> dict[str, Any]:
+    async def _accept(self, endpoint: Endpoint, event: dict[str, Any]) -> dict[str, Any]:
         _check_nulls(endpoint, event)
         sensors = self._directory.sensors(endpoint.namespace)
         try:
@@ -178,10 +177,6 @@ class Gateway:
                     HTTPStatus.SERVICE_UNAVAILABLE, f"a Sensor was rejected: {sensor_errors[0]}", faults=sensor_errors
                 ) from refusal
             raise HttpProblem(HTTPStatus.BAD_REQUEST, refusal.reason) from refusal
-        if event.get("header", {}).get("Content-Type") == [_FORM]:
-            # Argo Events answers with 200, and its Sensor then rejects the JSON, which has become a field's name.
-            self._reject(endpoint, event | {"body": parse_qs(body.decode(), keep_blank_values=True)})
-            return {"ignored": "the body was sent as a form; send Content-Type: application/json"}
         results = [await self._start(endpoint, workflow) for workflow in triggered]
         self._worker.wake()
         return (
@@ -261,12 +256,13 @@ class Gateway:
 def _check_nulls(endpoint: Endpoint, event: dict[str, Any]) -> None:
     """Refuse an event that the EventSource's filter drops. As in Argo Events, it leaves no dead letter."""
     parameters = event["body"].get("client_payload") if endpoint.is_github else event["body"]
-    if endpoint.drops_nulls and isinstance(parameters, dict):
-        for name, value in parameters.items():
-            if value is None:
-                raise HttpProblem(
-                    HTTPStatus.BAD_REQUEST, f"parameter {name[:60]!r} is null; give it a value or omit it"
-                )
+    field = GITHUB_PARAMETERS if endpoint.is_github else WEBHOOK_PARAMETERS
+    nullable = nullable_parameters(endpoint.event_filter, field)
+    if nullable is None or not isinstance(parameters, dict):
+        return
+    for name, value in parameters.items():
+        if value is None and name not in nullable:
+            raise HttpProblem(HTTPStatus.BAD_REQUEST, f"parameter {name[:60]!r} is null; give it a value or omit it")
 
 
 def _headers(request: web.BaseRequest) -> dict[str, list[str]]:

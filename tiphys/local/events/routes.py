@@ -33,7 +33,7 @@ class Endpoint:
         secret: Name and key of the Secret that contains the bearer token or GitHub's signing secret.
         is_github: Whether requests are authenticated by a GitHub signature instead of a bearer token.
         metadata: Metadata that the EventSource adds to each event.
-        drops_nulls: Whether the webhook has its filter from :mod:`eventsources.nulls`.
+        event_filter: The webhook's filter, which :mod:`eventsources.nulls` has built, if it has one.
     """
 
     namespace: str
@@ -43,7 +43,7 @@ class Endpoint:
     secret: tuple[str, str]
     metadata: dict[str, str]
     is_github: bool = False
-    drops_nulls: bool = False
+    event_filter: Object | None = None
 
 
 @dataclass(frozen=True)
@@ -119,7 +119,7 @@ def endpoints(sources: list[Object]) -> dict[str, Endpoint]:
 def _endpoint(namespace: str, source: str, event: str, webhook: Object, secret: Object, definition: Object) -> Endpoint:
     limit = int(webhook.get("maxPayloadSize") or DEFAULT_LIMIT)
     reference, metadata = (secret["name"], secret["key"]), definition.get("metadata") or {}
-    return Endpoint(namespace, source, event, limit, reference, metadata, drops_nulls=bool(definition.get("filter")))
+    return Endpoint(namespace, source, event, limit, reference, metadata, event_filter=definition.get("filter"))
 
 
 class Directory:

@@ -106,7 +106,7 @@ def test_200_concurrent_posts_create_200_runs(platform: Settings) -> None:
     ("body", "reason"),
     [
         ({}, "'cluster' is missing"),
-        ({"cluster": None}, "'cluster' is null"),
+        ({"cluster": None}, "'cluster' is missing"),
         ({"cluster": "demo", "dry-run": None}, "'dry-run' is null"),
         ({"cluster": "demo", "dryrun": None}, "'dryrun' is null"),
         ({"cluster": 5}, "'cluster': must be a string"),

@@ -18,7 +18,7 @@ from tests.help.orchestration.dead_letters import letter
 from tests.help.tiphys.runs_cli import Done, call, put_run
 from tests.help.waiting import eventually
 from tiphys.local.process.settings import Settings
-from tiphys.runs import following, keys
+from tiphys.runs import keys
 
 PATH, BODY = "/test-drill", {"cluster": "demo"}
 DRY_RUN = BODY | {"dry-run": "true"}
@@ -111,18 +111,6 @@ def test_wait_fails_if_a_later_request_with_the_key_was_rejected(platform: Setti
         return "two different requests" in call(platform, "wait", name).stderr
 
     eventually(is_noticed, interval=0.5)
-
-
-@pytest.mark.variation
-def test_wait_gives_the_reason_for_json_that_was_sent_as_a_form(
-    platform: Settings, port: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(following, "LETTER_SECONDS", 0.0)
-    form = {"Content-Type": "application/x-www-form-urlencoded"}
-    assert post(port, PATH, BODY, key=f"form-{port}", **form).status == 200
-    eventually(lambda: letters_of(platform, f"test-drill-form-{port}"))
-    done = call(platform, "wait", f"test-drill-form-{port}")
-    assert done.returncode == 1 and "send Content-Type: application/json" in " ".join(done.stderr.split())
 
 
 @pytest.mark.usefixtures("without_pause")

@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from eventsources.github import build as build_github_source
-from eventsources.nulls import GITHUB_FILTER, WEBHOOK_FILTER
+from eventsources.nulls import GITHUB_PARAMETERS, WEBHOOK_PARAMETERS, nullable_parameters
 from eventsources.runbooks import build as build_event_source
 from eventsources.triggerable import NARROWED, WITHHELD, Runbook, runbook_of, triggerable
 from sensors.calendar import build as build_calendar
@@ -114,9 +114,11 @@ def test_event_sources_drop_null_before_any_change() -> None:
     routes = build_event_source()["spec"]["webhook"]
     for name in routes.keys() & declarations().keys():
         if declarations()[name].dry_run or declarations()[name].needs_approval:
-            assert routes[name]["filter"] == WEBHOOK_FILTER, name
+            nullable = nullable_parameters(routes[name]["filter"], WEBHOOK_PARAMETERS)
+            assert set(nullable) == set(declarations()[name].webhook) - {"dry-run"}, name
     assert "filter" not in routes["backup"] and "filter" not in routes["alertmanager"]
-    assert build_github_source()["spec"]["github"]["dispatch"]["filter"] == GITHUB_FILTER
+    nullable = nullable_parameters(build_github_source()["spec"]["github"]["dispatch"]["filter"], GITHUB_PARAMETERS)
+    assert "routers" in nullable and "dry-run" not in nullable
 
 
 @EACH
