@@ -38,6 +38,15 @@ class NodeLoss:
         finally:
             self._platform.kubectl("uncordon", *others)
 
+    @contextmanager
+    def repelling_pods(self):
+        """Cordon the node during a block."""
+        try:
+            self._platform.kubectl("cordon", self.node)
+            yield
+        finally:
+            self._platform.kubectl("uncordon", self.node)
+
     def hosts(self, pod):
         return pod["spec"].get("nodeName") == self.node
 
@@ -65,7 +74,8 @@ class NodeLoss:
             patiently(self.is_ready, f"{self.node} to be Ready")
 
     def is_ready(self):
-        return has_condition(self._kube.get("nodes", self.node), "Ready")
+        node = self._kube.find("nodes", self.node)
+        return bool(node) and has_condition(node, "Ready")
 
     def record(self, event, at=None):
         seconds = round(((at or datetime.now(UTC)) - self._cut_at).total_seconds())

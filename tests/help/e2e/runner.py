@@ -19,6 +19,7 @@ from tiphys.errors import ToolError
 TIERS = {
     "main": [
         "tests/scenarios/e2e/test_life.py",
+        "tests/scenarios/e2e/test_mishaps.py",
         "tests/scenarios/e2e/test_lost_node.py",
         "tests/scenarios/e2e/test_delegation.py",
     ],

@@ -19,20 +19,17 @@ class DeployedCluster(Subject):
         self.deployment = None
 
     def deploy(self, servers=3, routers=2, pod_spec=None):
-        request = {"servers": servers, "routers": routers, "version": self.version, "mycnf": UNSYNCED, "storage": "2Gi"}
-        if pod_spec:
-            set_profiles(self.kube, **{self.name: {"podSpec": pod_spec}})
-            request["profile"] = self.name
-        self.deployment = self.platform.succeeds(
-            "deploy-cluster", RUN_SECONDS, cluster=self.name, join_guard="on", **request
-        )
-        self.shop = Shop(self.platform, self.name)
+        self._deploy({"podSpec": pod_spec} if pod_spec else {}, servers=servers, routers=routers, storage="2Gi")
 
     def deploy_sized_from_webhook(self):
-        size = spec_fragment({"requests": {"cpu": "250m"}, "limits": {"memory": "2Gi"}})
-        set_profiles(self.kube, sized={**size, "mycnf": my_cnf(UNSYNCED)})
+        self._deploy(spec_fragment({"requests": {"cpu": "250m"}, "limits": {"memory": "2Gi"}}), routers=1)
+
+    def _deploy(self, profile, **request):
+        """Deploy through the webhook if there is one. A webhook cannot set `mycnf`, so that comes from a profile."""
+        set_profiles(self.kube, **{self.name: {**profile, "mycnf": my_cnf(UNSYNCED)}})
         version = {"version": self.version} if self.version else {}
-        name = self.platform.trigger("deploy-cluster", cluster=self.name, routers=1, profile="sized", **version)
+        start = self.platform.trigger if self.options.has_events else self.platform.submit
+        name = start("deploy-cluster", cluster=self.name, profile=self.name, **version, **request)
         self.deployment = self.platform.ended(name, RUN_SECONDS)
         assert self.deployment.phase == "Succeeded", self.platform.logs(self.deployment)
         self.shop = Shop(self.platform, self.name)

@@ -15,6 +15,14 @@ from tests.scenarios.conformance import busy_cases
 pytestmark = [pytest.mark.variation, pytest.mark.timeout(2400)]
 
 
+@pytest.fixture
+def triggered(runs, options):
+    """Return `runs`, which then starts its runs through the webhook if there is one."""
+    if options.has_events:
+        runs.start = runs.platform.trigger
+    return runs
+
+
 def test_deploy(runs, subject, version):
     group = subject.wait_until_healthy()
     assert len(group.members) == int(subject.deployment.outputs["members-online"]) == 3
@@ -34,8 +42,8 @@ def test_create_database(runs, subject):
         assert query(connection, "SHOW TABLES") == [("posts",)]
 
 
-def test_scale_up_and_down(runs, subject):
-    busy_cases.scale_cluster(runs)
+def test_scale_up_and_down(triggered, subject):
+    busy_cases.scale_cluster(triggered)
     assert len(subject.wait_until_healthy().members) == 3
 
 
@@ -48,12 +56,12 @@ def test_failover_drill_from_a_webhook(runs, subject):
     assert [done.outputs["new-primary"]] == busy_cases.primary(subject) != before
 
 
-def test_node_drain(drains, runs, subject):
+def test_node_drain(drains, triggered, subject):
     def cordoned():
         return {node["metadata"]["name"] for node in subject.kube.all("nodes") if node["spec"].get("unschedulable")}
 
     before = cordoned()
-    busy_cases.drain("true")(runs)
+    busy_cases.drain("true")(triggered)
     assert cordoned() == before
 
 
@@ -72,7 +80,8 @@ def test_scheduled_backup_and_its_verification(runs, subject):
         assert runs.run("verify-backup", {"backup": backup}).outputs["verdict"] == "PASS"
 
 
-def test_restore_to_a_point_in_time(runs, subject):
+def test_restore_to_a_point_in_time(triggered, subject):
+    runs = triggered
     runs.cleanup.callback(subject.shop.archive, "off")
     copy = subject.sibling(runs.cleanup)
     with runs.beside_application():
@@ -83,7 +92,8 @@ def test_restore_to_a_point_in_time(runs, subject):
         allowed, _ = writes_and_server_time(runs)
         wait_for_writes(runs.application, 30)
         subject.shop.wait_until_archived()
-        new = {"cluster": copy.name, "create": "true", "like": subject.name, "servers": 1, "routers": 0}
+        new = {"cluster": copy.name, "create": "true", "profile": subject.name, "servers": 1, "routers": 0}
+        new |= {"storage": "2Gi"}
         runs.run("restore", {"backup": backup, "from-cluster": subject.name, "until": until, **new})
     [rows] = copy.everywhere(f"SELECT id FROM {SCHEMA}.ledger")
     assert writes_in_dump(subject.bucket, backup) < required <= {number for (number,) in rows} < allowed

@@ -15,7 +15,9 @@ from tests.help.e2e.node_loss import PATIENCE_SECONDS, NodeLoss, patiently
 from tests.help.scenarios.busy_cluster import application_on, wait_for_writes
 from tests.help.scenarios.cluster_health import pending_work
 from tests.help.scenarios.platform_run import wait_for
+from tests.help.scenarios.schedules import postponed
 from tests.help.scenarios.shop_writers import connect
+from tests.scenarios.conformance import busy_cases
 from tests.scenarios.conformance.conformance_cluster import WORK_TABLES
 from tests.scenarios.conformance.conformance_situations import QUICK_DRILL, unused_numbers
 
@@ -244,3 +246,36 @@ def test_lost_node_of_failover_drill(loss, platform, subject):
         loss.cut()
         wait_for_retry_or_rollback(loss, subject, run)
         assert not loss.steps(run, "drill-measure"), "Argo has started the drill again"
+
+
+def test_deleted_node_of_failover_drill(loss, platform, version, runs, runs_on_new_cluster):
+    """A cloud deletes the Node of a vanished machine. Kubernetes then removes the pod, and Argo creates it again.
+
+    The node has no server, so the group is healthy by then, and only the drill's own record prevents a second fault.
+    """
+    subject = runs.subject
+    if any(map(loss.hosts, subject.kube.servers(subject.name) + subject.kube.routers(subject.name))):
+        with loss.repelling_pods():
+            runs = runs_on_new_cluster(version)
+        subject = runs.subject
+    drill = {**QUICK_DRILL, "fault": "switchover", "settle-seconds": 60}
+    with runs.beside_application(), ExitStack() as stack:
+        before = busy_cases.primary(subject)
+        stack.enter_context(postponed(subject.kube, "reap"))  # It would remove the pod before Kubernetes does.
+        with loss.attracting_pods():
+            run = platform.submit("failover-drill", cluster=subject.name, **drill)
+            step = loss.wait_for_step(run, "drill-measure")
+        loss.wait_for_event(step, "fault-injected")
+        wait_for(lambda: busy_cases.primary(subject) != before, "the primary to move")
+        moved = busy_cases.primary(subject)
+        stack.callback(loss.reconnect)
+        loss.cut()
+        subject.kube.delete("nodes", loss.node)
+        loss.record_next_step("the measuring step starts again", run, "drill-measure")
+        done = platform.ended(run, PATIENCE_SECONDS)
+        loss.record("the run has ended")
+        assert busy_cases.primary(subject) == moved
+    logs = platform.logs(done)
+    assert (done.phase, done.outputs["verdict"]) == ("Failed", "ABORTED"), logs
+    assert "fault-injected" not in logs and "nothing was changed" not in logs.lower()
+    assert not subject.lock()
