@@ -23,6 +23,7 @@ from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 from steps.clients.proxy import bypasses_proxy
+from steps.clients.s3.listings import check_listings
 from steps.clients.s3.prefix import parse_prefix
 from steps.clients.s3.time_limits import time_limits
 from steps.clients.s3.upload import send_small_body_at_once
@@ -213,6 +214,7 @@ class Settings:
                 "other than AWS)."
             ) from error
         fence_connections(client)
+        check_listings(client)
         client.meta.events.register("before-call.s3.PutObject", send_small_body_at_once)
         return client
 

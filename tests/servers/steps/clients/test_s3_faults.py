@@ -18,6 +18,7 @@ from botocore.exceptions import ClientError
 from steps.clients.s3 import retry
 from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
 from steps.clients.s3.download import ObjectStream
+from steps.clients.s3.inventory import list_uploads
 from steps.clients.s3.retry import translate_errors
 from steps.clients.s3.signing import known_sha256
 from steps.clients.s3.upload import SEND_BYTES, check_crc32
@@ -393,3 +394,20 @@ def test_server_checks_the_known_digest_and_other_content_is_hashed(direct: Buck
             direct.put("x", CONTENT)
         direct.put("y", b"small")
     assert direct.keys("") == {"y": 5}
+
+
+CUT_OFF = {"empty": {"answer": (200, "")}, "only headers": {"cut_answer": 0}, "partial": {"cut_answer": 60}}
+
+
+@pytest.mark.parametrize("fault", CUT_OFF)
+def test_listing_that_was_cut_off_is_never_empty(bucket: Bucket, direct: Bucket, proxy: Proxy, fault: str) -> None:
+    direct.put("a/b/c", b"x")
+    begun = direct.client.create_multipart_upload(Bucket=direct.name, Key="a/open")["UploadId"]
+    for listing in (bucket.keys, bucket.folders, lambda prefix: list_uploads(bucket, prefix)):
+        proxy.meet(Fault("GET", **CUT_OFF[fault]))
+        assert len(listing("a/")) == 1
+        proxy.meet(Fault("GET", times=ALWAYS, **CUT_OFF[fault]))
+        with pytest.raises(Temporary, match="cannot list"):
+            listing("a/")
+    with pytest.raises(Temporary), translate_errors("list parts", bucket.name):
+        bucket.client.list_parts(Bucket=bucket.name, Key="a/open", UploadId=begun)
