@@ -140,7 +140,7 @@ def _rules(runbook: Declaration) -> str:
     cells = [
         f"[`{runbook.name}`](runbooks/{runbook.name}.md)",
         ", ".join(mutexes),
-        "yes" * runbook.limited,
+        "its own" if runbook.own_slots else "yes" * runbook.limited,
         str(runbook.priority),
         ", ".join(runbook.changes),
         ", ".join(dict.fromkeys(each.value for each in runbook.disruptions.values())),

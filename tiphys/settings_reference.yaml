@@ -88,6 +88,11 @@
     installation-id: "A fixed [installation ID](shared-bucket.md#installations). Default: a fingerprint of the CA."
     s3-prefix: "Folder for all data in a shared bucket. Default: none."
 
+- heading: "### tiphys-slots"
+  config-map: tiphys-slots
+  keys:
+    max-concurrent-verifications: The number of [slots](safety.md#locks) for `verify-backup`.
+
 - heading: "### tiphys-alerts"
   text: This optional ConfigMap controls what [alerts](alerts.md) start.
   keys:
@@ -177,6 +182,7 @@
     artifactRepository.useSessionToken: "`true` uses `sessionToken` from the S3 Secret."
     artifactRepository.useCABundle: "`true` uses `caBundle` from the S3 Secret."
     settings: Keys of the ConfigMap [`tiphys-settings`](#tiphys-settings), except `drills`.
+    slots: Keys of the ConfigMap [`tiphys-slots`](#tiphys-slots).
     clusters: The `labels` and `annotations` of [declared clusters](fleet.md#declared-clusters), by cluster name.
     profiles: The [profiles](deploy.md#profiles) of new clusters, by name.
     argo.instanceID: The [instance ID](install.md#argos-settings) of Argo's controller.

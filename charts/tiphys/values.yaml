@@ -51,6 +51,9 @@ artifactRepository:
 # Keys of the ConfigMap tiphys-settings, such as max-concurrent-runs or s3-prefix. The kill switch is not among them.
 settings: {}
 
+# Keys of the ConfigMap tiphys-slots: max-concurrent-verifications.
+slots: {}
+
 # Labels and annotations that count as if they were set on the InnoDBCluster of that name. For example:
 #   orders:
 #     labels:

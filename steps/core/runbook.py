@@ -23,7 +23,7 @@ Change = Literal["data", "size", "version", "settings"]
 RUNBOOKS_FOLDER = Path(__file__).parents[1] / "runbooks"
 
 REPAIR_PRIORITY = 10
-"""Priority of repairs and switchovers. All other runs have priority 0, and start in the order of their creation."""
+"""Priority of repairs, recoveries and switchovers. Other runs have priority 0, and start in the order of creation."""
 
 
 @dataclass(frozen=True)
@@ -95,6 +95,7 @@ class Declaration:
         never_ends: Whether a schedule keeps a run of it going. Such a run does not prevent an uninstallation.
         on_standby: Whether it may run on a standby or a demoted cluster. Otherwise, its steps refuse one.
         approval_option: A boolean option of the working step. If it is false, `approval` does not apply.
+        own_slots: A key of the ConfigMap tiphys-slots that limits its work instead of `max-concurrent-runs`.
     """
 
     name: str
@@ -118,6 +119,7 @@ class Declaration:
     never_ends: bool = False
     on_standby: bool = False
     approval_option: str = ""
+    own_slots: str = ""
 
     @property
     def needs_approval(self) -> bool:

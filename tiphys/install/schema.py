@@ -46,9 +46,10 @@ _TYPES: dict[str, tuple[type, ...]] = {
     "number": (int, float),
 }
 _LABEL = _SCALAR | {"pattern": f"^({_LABEL_VALUE})?$"}
+# Argo reads a number of slots directly, and fails every run if the value is not an integer.
+_SLOTS = {"type": ["integer", "string"], "minimum": 1, "pattern": "^[1-9][0-9]*$"}
 _SETTING_RULES: dict[str, Object] = {
-    # Argo reads `max-concurrent-runs` directly, and fails every run if the value is not an integer.
-    "max-concurrent-runs": {"type": ["integer", "string"], "minimum": 1, "pattern": "^[1-9][0-9]*$"},
+    "max-concurrent-runs": _SLOTS,
     "s3-prefix": {"type": ["string", "integer"], "pattern": "^/?([A-Za-z0-9_][A-Za-z0-9_.=-]*(/|$))*$"},
     KILL_SWITCH: {"description": "Not allowed. The chart refuses it, and explains how to set the kill switch."},
 }
@@ -81,6 +82,7 @@ def values_schema(objects: list[Object]) -> Object:
             useCABundle=_BOOLEAN,
         ),
         "settings": _fields(**{key: _SETTING_RULES.get(key, _SCALAR) for key in settings}),
+        "slots": _fields(**{"max-concurrent-verifications": _SLOTS}),
         "clusters": _map(_DNS_LABEL, _declared_cluster()),
         "profiles": _map(_DNS_LABEL, {"type": ["object", "string"]}),
         "argo": _fields(instanceID=_LABEL | {"type": ["string", "integer"]}),

@@ -22,6 +22,7 @@ from workflows.building.approval import APPROVAL
 from workflows.building.containers import add_variables, has_target
 
 GATE = "wait-for-repairs"
+_OWN_SLOTS = "tiphys-slots"
 
 
 def dry_run_expression(runbook: Declaration, parameters: Sequence[models.Parameter]) -> str:
@@ -48,8 +49,11 @@ def mutex(runbook: Declaration, parameters: Sequence[models.Parameter], name: st
 
 
 def _slot(runbook: Declaration, parameters: Sequence[models.Parameter]) -> Synchronization:
-    key = _unless_dry(runbook, parameters, "max-concurrent-runs", "'max-concurrent-dry-runs'")
-    selector = models.ConfigMapKeySelector(name=CONFIG_MAP, key=key)
+    if runbook.own_slots:
+        selector = models.ConfigMapKeySelector(name=_OWN_SLOTS, key=runbook.own_slots)
+    else:
+        key = _unless_dry(runbook, parameters, "max-concurrent-runs", "'max-concurrent-dry-runs'")
+        selector = models.ConfigMapKeySelector(name=CONFIG_MAP, key=key)
     return Synchronization(semaphores=[models.SemaphoreRef(config_map_key_ref=selector)])
 
 

@@ -48,6 +48,8 @@
     {{- include "tiphys.account" . }}
   {{- else if and (eq $kind "ConfigMap") (eq .object.metadata.name "tiphys-settings") }}
     {{- include "tiphys.settings" . }}
+  {{- else if and (eq $kind "ConfigMap") (eq .object.metadata.name "tiphys-slots") }}
+    {{- include "tiphys.add" (list .object "data" $values.slots) }}
   {{- end }}
 {{- end }}
 

@@ -6,8 +6,9 @@ from collections.abc import Sequence
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import is_over, nodes_of, phase_of
+from steps.clients.kube.workflows import is_over, nodes_of, phase_of, template_of
 from steps.core.documents import lookup
+from steps.core.runbook import BACKUP, declarations, priority_of
 from steps.core.text import join_names
 from steps.orchestration.stuck.lost import LostStep
 
@@ -43,8 +44,24 @@ def why_waiting(run: Object, runs: Sequence[Object], lost: Sequence[LostStep]) -
     if name_of(run) in nodes and not is_over(run):
         return f"has a step on the lost node {nodes[name_of(run)]}"
     for key in sorted(awaited_locks(run)):
-        holders = [name_of(other) for other in runs if key in held_locks(other)]
-        described = [f"{name} (its node {nodes[name]} is lost)" if name in nodes else name for name in holders]
+        holders = [other for other in runs if key in held_locks(other)]
+        described = [_describe(holder, run, nodes.get(name_of(holder), "")) for holder in holders]
         if described:
             return f"waits for the lock {key.rpartition('/')[2]}, held by {join_names(described)}"
     return ""
+
+
+def _describe(holder: Object, waiting: Object, lost_node: str) -> str:
+    name = name_of(holder)
+    if lost_node:
+        return f"{name} (its node {lost_node} is lost)"
+    is_urgent = bool(priority_of(template_of(waiting)))
+    # A run that only reads the cluster can be stopped without leaving a change unfinished.
+    if is_urgent and _only_reads(holder):
+        return f"{name} (to stop it: tiphys stop {name} -n {lookup(holder, 'metadata', 'namespace')})"
+    return name
+
+
+def _only_reads(run: Object) -> bool:
+    runbook = declarations().get(template_of(run))
+    return runbook is not None and runbook.lock == BACKUP and not runbook.needs_approval

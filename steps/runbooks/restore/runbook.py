@@ -2,10 +2,13 @@
 
 from steps.clients.mysql.name_pattern import SCHEMA_LIST, TABLE_LIST
 from steps.core.parameters import OBJECT_NAME, Text
-from steps.core.runbook import Declaration, Disruption
+from steps.core.runbook import REPAIR_PRIORITY, Declaration, Disruption
 
 RUNBOOK = Declaration(
     name="restore",
+    # It keeps both mutexes of its target, so that no backup copies a partly restored cluster.
+    limited=False,
+    priority=REPAIR_PRIORITY,
     changes=("data",),
     # `restore-backup` stops no server, and can run for hours on a cluster that is in use, so it is not listed.
     disruptions=dict.fromkeys(("clone-backup", "create-copy", "deploy-cluster"), Disruption.CREATE),

@@ -6,6 +6,8 @@ RUNBOOK = Declaration(
     name="verify-backup",
     # A verification changes nothing, but two of one cluster would slow each other down.
     lock=Lock("verify-{cluster}"),
+    # Verifications can take many hours, and must not occupy the slots that backups need.
+    own_slots="max-concurrent-verifications",
     account="tiphys-verifications",
     webhook=(
         *("cluster", "backup", "mode", "servers", "queries", "query-seconds", "max-rto", "max-age", "parallel"),

@@ -43,6 +43,7 @@ class World:
         self.manifests = [item for text in manifests for item in yaml.load_all(text, yaml.CSafeLoader)]
         self.limits: Mapping[str, int] = {
             "tiphys/ConfigMap/tiphys-settings/max-concurrent-dry-runs": 100,
+            "tiphys/ConfigMap/tiphys-slots/max-concurrent-verifications": 4,
             **(limits or {}),
         }
         self.granted: list[str] = []

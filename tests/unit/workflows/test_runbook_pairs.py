@@ -71,6 +71,7 @@ class Run(Play):
 def new_world(slots: int = 4) -> World:
     limits = {"max-concurrent-runs": slots, "max-concurrent-dry-runs": SETTINGS["max-concurrent-dry-runs"]}
     world = World(limits={f"tiphys/ConfigMap/tiphys-settings/{key}": int(value) for key, value in limits.items()})
+    world.limits |= {"tiphys/ConfigMap/tiphys-slots/max-concurrent-verifications": slots}
     world.manifests = list(MANIFESTS.values())
     return world
 
@@ -161,7 +162,7 @@ def test_safety_rules_hold_for_every_pair() -> None:
     # A move can take hours, so repairs do not wait for it. `set-topology` refuses a cluster that is moving in.
     moves = [RULES["migrate-in"], RULES["cut-over"]]
     beside = {each.name for each in [backup, *changing] for move in moves if outcome(move, each) != "wait"}
-    assert beside == {each.name for each in changing if each.priority} | {"set-topology"}
+    assert beside == {each.name for each in changing if each.priority} - {"restore"} | {"set-topology"}
     changing = [each for each in changing if each not in moves]
     assert {outcome(first, second) for first in changing for second in changing} == {"wait"}
     assert {outcome(each, RULES["check-cluster"]) for each in RULES.values()} == {"together"}
@@ -171,11 +172,40 @@ def test_safety_rules_hold_for_every_pair() -> None:
 def test_run_waits_for_a_slot_only_if_it_is_limited(name: str) -> None:
     world = new_world(slots=1)
     backup, run = Run(world, "backup", cluster="b"), Run(world, name)
-    assert run.works != RULES[name].limited
+    assert run.works != (RULES[name].limited and not RULES[name].own_slots)
     backup.finish()
     assert run.works
     run.finish()
     assert not world.locks.holders_and_waiters()
+
+
+@pytest.mark.parametrize("name", ["restore", "recover-table", "undo-transaction", "promote-standby"])
+def test_recovery_does_not_wait_for_the_backups_of_other_clusters(name: str) -> None:
+    world = new_world(slots=1)
+    assert Run(world, "backup", cluster="source").works and not Run(world, "backup", cluster="b").works
+    assert Run(world, name).works
+
+
+def test_restore_waits_only_for_the_running_backup_of_its_target_and_says_how_to_stop_it() -> None:
+    world = new_world()
+    running, queued, restore = (Run(world, name) for name in ("backup", "backup", "restore"))
+    assert running.works and not restore.works
+    name = running.workflow["metadata"]["name"]
+    assert why_waiting(restore.workflow, [running.workflow], []).endswith(f"tiphys stop {name} -n tiphys)")
+    assert why_waiting(queued.workflow, [running.workflow], []).endswith(f"held by {name}")
+    running.finish()
+    assert restore.works and not queued.works
+
+
+def test_verifications_wait_for_each_other_but_backups_do_not() -> None:
+    world = new_world(slots=1)
+    assert Run(world, "verify-backup").works and not Run(world, "verify-backup", cluster="b").works
+    assert Run(world, "backup").works
+
+
+def test_own_slots_have_a_limit() -> None:
+    limits = yaml.safe_load((PROJECT / "manifests/base/slots.yaml").read_text())["data"]
+    assert set(limits) == {each.own_slots for each in RULES.values()} - {""}
 
 
 @pytest.mark.parametrize("name", DRY)

@@ -32,6 +32,7 @@ notifications: {{existingSecret: team-notify}}
 backupKey: {{existingSecret: "123"}}
 events: {{enabled: true, existingSecret: tiphys-s3}}
 artifactRepository: {{bucket: reports, useSDKCreds: true, useCABundle: true}}
+slots: {{max-concurrent-verifications: 2}}
 settings:
   max-concurrent-runs: 8
   s3-path-style: off
@@ -200,6 +201,7 @@ def test_settings_become_strings_and_keep_the_other_defaults(custom: Objects) ->
     data = custom["ConfigMap", "tiphys-settings"]["data"]
     changed = {"max-concurrent-runs": "8", "s3-path-style": "off", "s3-timeout-seconds": "1000000"}
     assert (changed | {"s3-kms-key-id": "a: {{ b }} #", "s3-checksum": "crc32"}).items() <= data.items()
+    assert custom["ConfigMap", "tiphys-slots"]["data"] == {"max-concurrent-verifications": "2"}
 
 
 def test_kill_switch_and_journals_are_not_rendered(custom: Objects) -> None:
