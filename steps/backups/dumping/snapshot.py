@@ -2,8 +2,12 @@
 
 One connection takes the instance backup lock, which blocks DDL and account changes but allows reads and writes. Each
 reader then starts a transaction with a consistent snapshot. If the server committed nothing while these transactions
-started, all readers see the same data, with a known GTID set. Otherwise all readers try again. A short pause between
-two commits is enough for an attempt to succeed.
+started, all readers see the same data, with a known GTID set. Otherwise all readers try again. On a busy secondary, a
+short hold of the applier makes that pause. A busy primary is never held, so it may get fewer readers.
+
+A commit has four stages: the session owns a GTID, writes to the binary log, makes its rows visible, and then moves the
+GTID from `gtid_owned` to `gtid_executed`. So an unchanged `gtid_executed` alone does not prove what a snapshot sees.
+Every attempt checks that no transaction was between the last two stages, and none relies on the hold for that.
 
 `FLUSH TABLES WITH READ LOCK`, the usual method, is avoided. It makes every new statement on a table wait for the
 longest-running statement, even after the lock request has timed out.
@@ -14,17 +18,21 @@ from __future__ import annotations
 import json
 import re
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import NamedTuple
+from functools import partial
+from typing import Any, NamedTuple
 
 from steps.backups.dump_format.row_reader import set_up_session
+from steps.backups.dumping.applier_hold import ApplierHold, applier_hold_at, next_gtid
 from steps.backups.dumping.watchdog import SnapshotLost, mark_sessions, watch_snapshot
 from steps.clients.mysql.connection import Connection, Credentials, query, session
-from steps.core.errors import Temporary
+from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.clients.mysql.held_gtids import executed
+from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.polling import poll
 
@@ -32,11 +40,21 @@ LOCK_TIMEOUT_SECONDS = 30
 """Default timeout for running DDL to finish. The same timeout applies to a table that a client has locked."""
 BLOCKING_SECONDS = 1
 """Timeout per lock attempt. It is short because a waiting request blocks later ones."""
+HOLD_SECONDS = 1
+"""Longest hold of a secondary's applier. The server enforces it, because the holding connection is idle.
+
+With its default threshold, flow control would need 25,000 transactions in this time.
+"""
+HOLD_ATTEMPTS = 10
+_LEAD_SECONDS = 0.1
+"""Time by which a hold is placed ahead of the applier, so that the applier has not passed it when it arrives."""
 GAP_SECONDS = 60.0
-"""Timeout for finding a pause between commits in which all readers can start their snapshots.
+"""Timeout for finding a pause between commits on a server whose applier cannot be held.
 
 Each time a twelfth of the timeout passes without success, the number of readers is halved.
 """
+_RETRY_SECONDS = 0.005
+"""Pause between attempts, each of which takes the lock of the binary log."""
 READ_TIMEOUT_SECONDS = 1800.0
 IDLE_TIMEOUT_SECONDS = 900
 """Idle time after which the server closes the connection that holds the instance lock.
@@ -48,14 +66,25 @@ retrying a failed S3 write without losing the lock.
 
 
 _BEGIN = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY"
+_LOG_STATUS = "SELECT LOCAL FROM performance_schema.log_status"
+_EXECUTED = "SELECT @@global.gtid_executed"
+_NO_GTID_OWNED = "SELECT @@global.gtid_owned = '' AND @@gtid_mode = 'ON'"
+_IS_SECONDARY = """
+SELECT 1 FROM performance_schema.replication_group_members WHERE member_id = @@server_uuid AND member_role = 'SECONDARY'
+"""
 _COMMITTING = """
 SELECT @@global.gtid_owned <> '' OR IF(@@gtid_mode = 'ON', 0, (SELECT variable_value > 0
   FROM performance_schema.global_status WHERE variable_name = 'Ongoing_anonymous_transaction_count'))
+"""
+_COMMITTING_XA = """
+SELECT @@global.gtid_owned <> '' AND EXISTS (
+  SELECT 1 FROM performance_schema.threads WHERE processlist_info RLIKE 'XA[[:space:]]+COMMIT')
 """
 _WAITING_BEFORE_LOG = """
 SELECT processlist_id FROM performance_schema.threads WHERE name RLIKE '^thread/sql/(replica|slave)_'
   AND processlist_state IN ('Waiting for table metadata lock', 'Waiting for preceding transaction to commit')
 """
+_NewHold = Callable[[], AbstractContextManager[ApplierHold]]
 
 
 class ServerBusy(Temporary):
@@ -145,8 +174,9 @@ def take_snapshot(
     """Hold a consistent snapshot of a server until the block ends.
 
     Args:
-        credentials: An account with the RELOAD and BACKUP_ADMIN privileges.
-        readers: Number of snapshot connections. Fewer are used if the server commits too frequently.
+        credentials: An account with the RELOAD and BACKUP_ADMIN privileges. Without SESSION_VARIABLES_ADMIN and
+            REPLICATION SLAVE, it depends on pauses between commits.
+        readers: Number of snapshot connections. Fewer are used if a primary commits too frequently.
         what: Name of the server, for messages.
         lock_timeout: Seconds to wait for running DDL.
         watch: Whether to end the snapshot with `SnapshotLost` if it blocks the server. Set it for a live cluster.
@@ -181,8 +211,14 @@ def take_snapshot(
         else:
             lock_instance(control, lock_timeout, what)
         locked_at = time.monotonic()
-        exact = has_exact_log_status(str(version))
-        status = _begin_between_commits(control, workers, what, exact=exact, is_locked=not definitions)
+        # An account that cannot take the instance lock cannot read `log_status` either, or hold an applier.
+        is_privileged = not definitions
+        exact = is_privileged and has_exact_log_status(str(version))
+        hold = partial(applier_hold_at, address, port, credentials, what=what, seconds=HOLD_SECONDS)
+        status = _begin_all(control, workers, hold, exact=exact) if is_privileged else None
+        if status is None:
+            status_sql = _LOG_STATUS if is_privileged else binlog_status_sql(control)
+            status = _begin_between_commits(workers, status_sql, what, exact=exact)
         yield Snapshot(
             control=control,
             readers=workers,
@@ -210,7 +246,13 @@ def has_exact_log_status(version: str) -> bool:
 
 
 def _read_log_status(control: Connection) -> LogStatus:
-    status = json.loads(query(control, "SELECT LOCAL FROM performance_schema.log_status")[0][0])
+    return _parse_status(query(control, _LOG_STATUS)[0])
+
+
+def _parse_status(row: Sequence[Any]) -> LogStatus:
+    if len(row) > 1:  # The result of `binlog_status_sql`. That of `log_status` is one JSON document.
+        return LogStatus(row[4].replace("\n", ""), row[0], row[1])
+    status = json.loads(row[0])
     gtids = str(status["gtid_executed"]).replace("\n", "")
     return LogStatus(gtids, str(status.get("binary_log_file", "")), int(status.get("binary_log_position", 0)))
 
@@ -224,16 +266,7 @@ def _begin(worker: Connection) -> None:
     query(worker, _BEGIN)
 
 
-def _begin_in_one_request(worker: Connection) -> LogStatus | None:
-    """Start a snapshot, and return its position if that is exact. The gap can be shorter than a network round trip."""
-    status = binlog_status_sql(worker)
-    with closing(worker.cursor()) as cursor:
-        cursor.execute(f"{status}; {_COMMITTING}; {_BEGIN}; {status}")
-        [before], [(committing,)], _, [after] = (rows for _, rows in cursor.fetchsets())
-    return LogStatus(before[4].replace("\n", ""), *before[:2]) if committing == 0 and before == after else None
-
-
-def _has_committed_all_logged(control: Connection) -> bool:
+def _has_committed_all_logged(control: Connection, hold: ApplierHold | None) -> bool:
     """Return whether every transaction that was in the binary log before this call has been committed."""
     owned = query(control, "SELECT @@global.gtid_owned")[0][0]
     if not owned:
@@ -242,45 +275,134 @@ def _has_committed_all_logged(control: Connection) -> bool:
     owners = re.findall(r"#(\d+)", re.sub(r"[0-9a-f]{8}-", ",", owned))
     # A blocked applier owns its GTIDs for as long as it waits, but has not logged those transactions yet.
     waiting = {str(thread) for (thread,) in query(control, _WAITING_BEFORE_LOG)}
+    if hold:  # It owns a GTID, but never commits.
+        waiting.add(str(hold.session_id))
     return waiting.issuperset(owners)
 
 
-def _begin_between_commits(
-    control: Connection, workers: list[Connection], what: str, *, exact: bool, is_locked: bool = True
-) -> LogStatus:
-    """Start all snapshot transactions in a gap between commits, and return the log status at that point.
+def _begin_together(
+    control: Connection, workers: list[Connection], hold: ApplierHold | None, *, exact: bool
+) -> LogStatus | None:
+    """Try for `HOLD_SECONDS` to start all snapshots in one pause between commits, which takes several round trips.
 
-    A transaction is written to the binary log before it becomes visible. The snapshots are therefore identical under
-    two conditions: every logged transaction was committed before the first snapshot started, and the log did not grow
-    until the last snapshot had started.
+    The snapshots are identical under two conditions: every logged transaction was committed before the first snapshot
+    started, and the log did not grow until the last snapshot had started.
     """
-    gap_timeout = GAP_SECONDS / 12
-    halve_at = gap_timeout
     with ThreadPoolExecutor(len(workers)) as pool:
-        for elapsed in poll(GAP_SECONDS, interval=0):
-            if elapsed > halve_at and len(workers) > 1:
-                halve_at = elapsed + gap_timeout
-                for worker in workers[len(workers) // 2 :]:
-                    query(worker, "COMMIT")
-                del workers[len(workers) // 2 :]
-                log(
-                    "readers-reduced",
-                    used=len(workers),
-                    reason=f"{what} commits too frequently to synchronize more connections",
-                )
-            if not is_locked:
-                if len(found := set(pool.map(_begin_in_one_request, workers))) == 1 and (status := found.pop()):
-                    return status
-                continue
+        for _ in poll(HOLD_SECONDS, interval=_RETRY_SECONDS):
             before = _read_log_status(control)
-            if exact or _has_committed_all_logged(control):
+            if exact or _has_committed_all_logged(control, hold):
                 list(pool.map(_begin, workers))
                 if _read_log_status(control) == before:
                     return before
+    return None
+
+
+def _begin_all(control: Connection, workers: list[Connection], new_hold: _NewHold, *, exact: bool) -> LogStatus | None:
+    """Start the snapshots of all readers, holding a secondary's applier if necessary. Return None if that fails."""
+    if status := _begin_together(control, workers, None, exact=exact):
+        return status
+    for _ in range(HOLD_ATTEMPTS):
+        # A primary's own transactions ignore a hold, and a new primary's clients wait for its applier.
+        if not query(control, _IS_SECONDARY):
+            return None
+        try:
+            with new_hold() as hold:
+                _hold_ahead(control, hold)
+                if status := _begin_together(control, workers, hold, exact=exact):
+                    return status
+        except StepError as error:  # The snapshot may still succeed without a hold.
+            log("applier-not-held", reason=str(error))
+        time.sleep(HOLD_SECONDS)  # Let the applier catch up, so that the delays of several holds do not add up.
+    return None
+
+
+def _hold_ahead(control: Connection, hold: ApplierHold) -> None:
+    """Place a hold on the transaction that the applier will reach in about `_LEAD_SECONDS`."""
+    earlier = executed(control)
+    time.sleep(_LEAD_SECONDS)
+    later = executed(control)
+    if coming := next_gtid(earlier, later):  # Otherwise the applier pauses by itself.
+        hold.stop_before(Gtid(coming.source, coming.number + len(later - earlier)))
+        log("applier-held", before=str(hold.gtid), max_seconds=HOLD_SECONDS)
+
+
+def _in_one_request(connection: Connection, *statements: str) -> list[Any]:
+    """Run statements without a round trip between them, and return the rows of each."""
+    with closing(connection.cursor()) as cursor:
+        cursor.execute("; ".join(statements))
+        return [rows for _, rows in cursor.fetchsets()]
+
+
+def _begin_in_one_request(worker: Connection, status_sql: str, *, exact: bool) -> LogStatus | None:
+    """Start a snapshot under the conditions of `_begin_together`, in a pause that can be shorter than a round trip."""
+    # An exact status waits for the logged transactions, except for the second phase of an XA transaction.
+    committing_sql = _COMMITTING_XA if exact else _COMMITTING
+    [before], [(committing,)], _, [after] = _in_one_request(worker, status_sql, committing_sql, _BEGIN, status_sql)
+    return _parse_status(before) if committing == 0 and before == after else None
+
+
+def begin_at_gtids(reader: Connection, *, exact: bool) -> GtidSet | None:
+    """Start a snapshot, and return its GTID set if that is certain. This does not need the binary log to stand still.
+
+    The snapshot sees all that was executed before it, and only what is owned or executed after it. A group of commits
+    gets its GTIDs only after it has flushed the redo log, so even a saturated server has moments without an owner.
+
+    Args:
+        exact: Whether to make such a moment with a query on `log_status`. See `has_exact_log_status`.
+    """
+    finish_commits = [_LOG_STATUS] if exact else []
+    results = _in_one_request(reader, *finish_commits, _EXECUTED, _BEGIN, _NO_GTID_OWNED, _EXECUTED)
+    [(before,)], _, [(has_no_owner,)], [(after,)] = results[len(finish_commits) :]
+    return GtidSet.parse(before) if has_no_owner and before == after else None
+
+
+def _begin_and_find_position(worker: Connection, status_sql: str, *, exact: bool) -> LogStatus | None:
+    """Start a snapshot with `begin_at_gtids`. Its position is that of the first logged transaction that it lacks."""
+    import mysql.connector
+
+    start = _parse_status(query(worker, status_sql)[0])
+    gtids = begin_at_gtids(worker, exact=exact)
+    if gtids is None:
+        return None
+    try:
+        events = query(worker, "SHOW BINLOG EVENTS IN %s FROM %s", [start.file, start.position])
+    except mysql.connector.ProgrammingError:  # The account lacks REPLICATION SLAVE, so it must wait for a pause.
+        return None
+    for _, position, kind, _, _, text in events:
+        # The text of such an event is SET @@SESSION.GTID_NEXT= 'GTID'.
+        if kind.startswith("Gtid") and not gtids.contains(GtidSet.parse(text.split("'")[1])):
+            return LogStatus(str(gtids), start.file, position)
+    return None  # The log was rotated, or the server has paused. The next attempt handles both.
+
+
+def _begin_between_commits(workers: list[Connection], status_sql: str, what: str, *, exact: bool) -> LogStatus:
+    """Start the snapshots without holding anything. Remove readers from `workers` until the others share one."""
+    begin = partial(_begin_in_one_request, status_sql=status_sql, exact=exact)
+    gap_timeout = GAP_SECONDS / 12
+    halve_at = gap_timeout
+    with ThreadPoolExecutor(len(workers)) as pool:
+        for elapsed in poll(GAP_SECONDS, interval=_RETRY_SECONDS):
+            if elapsed > halve_at and len(workers) > 1:
+                halve_at = elapsed + gap_timeout
+                _halve(workers, what)
+            status, *others = pool.map(begin, workers)
+            if status is None and not others:  # A single reader needs no pause that it shares with others.
+                status = _begin_and_find_position(workers[0], status_sql, exact=exact)
+            if status and all(other == status for other in others):
+                return status
     raise ServerBusy(
-        f"{what} commits too frequently: no consistent snapshot could be taken in {GAP_SECONDS:.0f} s",
-        f". {'Back up from a secondary (server=secondary), or' if is_locked else 'Try'} when the write load is lower.",
+        f"{what} always had a commit in progress: no consistent snapshot could be taken in {GAP_SECONDS:.0f} s",
+        ". Try again when the write load is lower. A cluster's secondary (server=secondary) does not have this limit.",
     )
+
+
+def _halve(workers: list[Connection], what: str) -> None:
+    kept = len(workers) // 2
+    for worker in workers[kept:]:
+        query(worker, "COMMIT")
+    del workers[kept:]
+    log("readers-reduced", used=kept, reason=f"{what} commits too frequently to synchronize more connections")
 
 
 def lock_instance(control: Connection, timeout: float, what: str) -> None:

@@ -20,10 +20,12 @@ from typing import Any, TypeVar
 
 from steps.backups.binlogs.members import parse_owned
 from steps.backups.dump_format.row_reader import SESSION_SQL
+from steps.backups.dumping.applier_hold import ApplierHold, applier_hold, next_gtid
 from steps.backups.dumping.snapshot import (
     LOCK_TIMEOUT_SECONDS,
     READ_TIMEOUT_SECONDS,
     ServerBusy,
+    begin_at_gtids,
     has_exact_log_status,
     lock_instance,
 )
@@ -35,7 +37,6 @@ from steps.cluster.state.topology import Member
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.polling import now, poll
-from steps.runbooks.compare_members.applier_hold import ApplierHold, applier_hold
 
 ALIGN_SECONDS = 5.0
 """Time after which no further attempt starts, so that DDL can run."""
@@ -176,15 +177,6 @@ def _reader(member: Member, credentials: Credentials) -> Iterator[Reader]:
             yield Reader(member, connection, workers)
 
 
-def next_gtid(earlier: GtidSet, later: GtidSet) -> Gtid | None:
-    """Return the GTID that continues the interval which grew most, or None if the set did not grow."""
-    grown = [(last - first, key, last) for key, parts in (later - earlier).parts.items() for first, last in parts]
-    if not grown:
-        return None
-    _, source, last = max(grown)
-    return Gtid(source, next(end for _, end in later.parts[source] if end >= last) + 1)
-
-
 def _interval_count(gtids: GtidSet) -> int:
     return sum(map(len, gtids.parts.values()))
 
@@ -233,7 +225,10 @@ def _hold_ahead(readers: Sequence[Reader], holds: Sequence[ApplierHold], earlier
 
 def _begin_on_primary(primary: Reader, max_intervals: int) -> GtidSet | None:
     for _ in poll(HOLD_SECONDS, interval=0):
-        if (gtids := primary.begin()) is not None and _interval_count(gtids) <= max_intervals:
+        gtids = primary.begin()
+        if gtids is None:  # The binary log of a very busy primary never stands still.
+            gtids = begin_at_gtids(primary.connection, exact=has_exact_log_status(primary.member.version))
+        if gtids is not None and _interval_count(gtids) <= max_intervals:
             return gtids
     return None
 

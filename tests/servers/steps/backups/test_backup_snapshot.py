@@ -5,7 +5,6 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Iterator
-from itertools import count
 from typing import Any
 
 import pytest
@@ -132,14 +131,11 @@ def test_lock_timeout_fails_the_snapshot_without_interrupting_the_ddl(connection
 def test_continuous_commits_reduce_the_readers_and_then_fail(
     connection: Any, fast_clock: FastClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    real = snapshot._read_log_status
-    positions = count()
+    def in_vain(*_: Any, **__: Any) -> None:
+        fast_clock.sleep(0.25)
 
-    def always_advancing(control: Any) -> snapshot.LogStatus:
-        fast_clock.sleep(1)
-        return real(control)._replace(position=next(positions))
-
-    monkeypatch.setattr(snapshot, "_read_log_status", always_advancing)
+    for attempt in ("_begin_together", "_begin_in_one_request", "begin_at_gtids"):
+        monkeypatch.setattr(snapshot, attempt, in_vain)
     used = []
     monkeypatch.setattr(snapshot, "log", lambda event, **fields: used.append(fields["used"]))
     with pytest.raises(Temporary, match="server=secondary"), take_snapshot(STANDALONE, 3306, ROOT, 8, what="demo-0"):

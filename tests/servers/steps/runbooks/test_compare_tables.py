@@ -9,6 +9,7 @@ from uuid import UUID
 
 import pytest
 
+from steps.backups.dumping.applier_hold import applier_hold, next_gtid
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model import client
@@ -16,7 +17,6 @@ from steps.cluster.state.topology import DIFFERENT_ROWS, read_topology
 from steps.core.advice import Risk, take_offered
 from steps.core.errors import BadParameters, FoundCritical, FoundWarning
 from steps.runbooks.compare_members import compare, step, tables, views
-from steps.runbooks.compare_members.applier_hold import applier_hold
 from tests.help.cluster.group_cluster import kube, place, run
 from tests.help.killing import Killed
 from tests.help.mysql.group import ROOT
@@ -238,7 +238,7 @@ def holding_next(group, kube):
     earlier = executed(group[0])
     commit(group, "DELETE FROM c.t WHERE id = 1")
     with applier_hold(read_topology(kube, "demo").members[1], ROOT) as hold:
-        hold.stop_before(views.next_gtid(earlier, executed(group[0])))
+        hold.stop_before(next_gtid(earlier, executed(group[0])))
         yield hold
 
 

@@ -8,10 +8,10 @@ commit order. Unlike STOP REPLICA, this leaves nothing to undo if the step is ki
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 
-from steps.clients.mysql.connection import Connection, Credentials, close, query
-from steps.clients.mysql.gtid import Gtid
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, close, query, session
+from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.cluster.state.topology import Member
 
 IDLE_TIMEOUT_SECONDS = 3
@@ -27,6 +27,7 @@ class ApplierHold:
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
+        self.session_id = connection.connection_id
         self.gtid: Gtid | None = None
 
     def stop_before(self, gtid: Gtid) -> None:
@@ -41,9 +42,25 @@ class ApplierHold:
         close(self._connection)
 
 
-@contextmanager
-def applier_hold(member: Member, credentials: Credentials) -> Iterator[ApplierHold]:
+def applier_hold(member: Member, credentials: Credentials) -> AbstractContextManager[ApplierHold]:
     """Yield a hold that is not active yet, and release it at the end of the block."""
-    with member.session(credentials, read_timeout=IDLE_TIMEOUT_SECONDS) as connection:
-        query(connection, f"SET SESSION wait_timeout = {IDLE_TIMEOUT_SECONDS}")
+    return applier_hold_at(member.address, SERVER_PORT, credentials, what=member.pod, seconds=IDLE_TIMEOUT_SECONDS)
+
+
+@contextmanager
+def applier_hold_at(
+    address: str, port: int, credentials: Credentials, *, what: str, seconds: int
+) -> Iterator[ApplierHold]:
+    """Like `applier_hold`, for any address. The server ends the hold if it is idle for `seconds`."""
+    with session(address, port, credentials, what=what, read_timeout=IDLE_TIMEOUT_SECONDS) as connection:
+        query(connection, f"SET SESSION wait_timeout = {seconds}")
         yield ApplierHold(connection)
+
+
+def next_gtid(earlier: GtidSet, later: GtidSet) -> Gtid | None:
+    """Return the GTID that continues the interval which grew most, or None if the set did not grow."""
+    grown = [(last - first, key, last) for key, parts in (later - earlier).parts.items() for first, last in parts]
+    if not grown:
+        return None
+    _, source, last = max(grown)
+    return Gtid(source, next(end for _, end in later.parts[source] if end >= last) + 1)

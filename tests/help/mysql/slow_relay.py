@@ -1,0 +1,36 @@
+"""A TCP relay that delays each request to a MySQL server, as the network between two zones does."""
+
+import socket
+import socketserver
+import threading
+import time
+from contextlib import contextmanager, suppress
+
+
+def _forward(source, target, seconds):
+    with suppress(OSError):
+        target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        while data := source.recv(1 << 16):
+            time.sleep(seconds)
+            target.sendall(data)
+        target.shutdown(socket.SHUT_WR)
+
+
+@contextmanager
+def slow_relay(address, seconds):
+    """Yield the address and port of a relay to port 3306 of `address`."""
+
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self):
+            with socket.create_connection((address, 3306)) as server:
+                responses = threading.Thread(target=_forward, args=(server, self.request, 0))
+                responses.start()
+                _forward(self.request, server, seconds)
+                responses.join()
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as relay:
+        threading.Thread(target=relay.serve_forever, args=[0.05]).start()
+        try:
+            yield relay.server_address
+        finally:
+            relay.shutdown()
