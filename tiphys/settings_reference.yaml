@@ -182,7 +182,7 @@
     artifactRepository.useSessionToken: "`true` uses `sessionToken` from the S3 Secret."
     artifactRepository.useCABundle: "`true` uses `caBundle` from the S3 Secret."
     settings: Keys of the ConfigMap [`tiphys-settings`](#tiphys-settings), except `drills`.
-    slots: Keys of the ConfigMap [`tiphys-slots`](#tiphys-slots).
+    slots.verifications: The limit in the ConfigMap [`tiphys-slots`](#tiphys-slots).
     clusters: The `labels` and `annotations` of [declared clusters](fleet.md#declared-clusters), by cluster name.
     profiles: The [profiles](deploy.md#profiles) of new clusters, by name.
     argo.instanceID: The [instance ID](install.md#argos-settings) of Argo's controller.

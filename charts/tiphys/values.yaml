@@ -51,8 +51,9 @@ artifactRepository:
 # Keys of the ConfigMap tiphys-settings, such as max-concurrent-runs or s3-prefix. The kill switch is not among them.
 settings: {}
 
-# Keys of the ConfigMap tiphys-slots: max-concurrent-verifications.
-slots: {}
+slots:
+  # Number of verify-backup runs that can work at the same time.
+  verifications: 4
 
 # Labels and annotations that count as if they were set on the InnoDBCluster of that name. For example:
 #   orders:

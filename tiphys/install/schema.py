@@ -82,7 +82,7 @@ def values_schema(objects: list[Object]) -> Object:
             useCABundle=_BOOLEAN,
         ),
         "settings": _fields(**{key: _SETTING_RULES.get(key, _SCALAR) for key in settings}),
-        "slots": _fields(**{"max-concurrent-verifications": _SLOTS}),
+        "slots": _fields(verifications=_SLOTS),
         "clusters": _map(_DNS_LABEL, _declared_cluster()),
         "profiles": _map(_DNS_LABEL, {"type": ["object", "string"]}),
         "argo": _fields(instanceID=_LABEL | {"type": ["string", "integer"]}),

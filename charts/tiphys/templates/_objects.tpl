@@ -49,7 +49,9 @@
   {{- else if and (eq $kind "ConfigMap") (eq .object.metadata.name "tiphys-settings") }}
     {{- include "tiphys.settings" . }}
   {{- else if and (eq $kind "ConfigMap") (eq .object.metadata.name "tiphys-slots") }}
-    {{- include "tiphys.add" (list .object "data" $values.slots) }}
+    {{- with dig "slots" "verifications" "" $values.AsMap }}
+      {{- include "tiphys.add" (list $.object "data" (dict "max-concurrent-verifications" .)) }}
+    {{- end }}
   {{- end }}
 {{- end }}
 

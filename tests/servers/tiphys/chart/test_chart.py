@@ -32,7 +32,7 @@ notifications: {{existingSecret: team-notify}}
 backupKey: {{existingSecret: "123"}}
 events: {{enabled: true, existingSecret: tiphys-s3}}
 artifactRepository: {{bucket: reports, useSDKCreds: true, useCABundle: true}}
-slots: {{max-concurrent-verifications: 2}}
+slots: {{verifications: 2}}
 settings:
   max-concurrent-runs: 8
   s3-path-style: off
