@@ -20,6 +20,10 @@ rules:
   - apiGroups: ["policy"]
     resources: ["poddisruptionbudgets"]
     verbs: ["list"]
+  # The operator may have taken another workload for the cluster's own.
+  - apiGroups: ["apps"]
+    resources: ["statefulsets", "deployments"]
+    verbs: ["get"]
   # Stopped schedules are findings, and the test event must reach every Sensor.
   - apiGroups: ["argoproj.io"]
     resources: ["cronworkflows", "sensors"]

@@ -43,7 +43,8 @@ from steps.cluster.model.client import CLUSTER_LABEL, CLUSTERS, Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.labels import DRILLS_LABEL, ENVIRONMENT_LABEL
 from steps.cluster.model.labels import SCRATCH_LABEL as LABEL
-from steps.cluster.model.operator.data_volumes import grown_size, spec_with_size
+from steps.cluster.model.operator.data_volumes import grown_size, is_claim_of, spec_with_size
+from steps.cluster.model.operator.foreign_workloads import deletion_hazard
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.build import with_layers
 from steps.cluster.model.spec.innodbcluster import (
@@ -60,6 +61,7 @@ from steps.cluster.model.spec.profiles import Profiles
 from steps.cluster.model.spec.quota import fit_quota
 from steps.cluster.model.spec.scratch_tls import add_certificates
 from steps.cluster.model.spec.source import SourceSpec
+from steps.cluster.model.spec.taken_names import require_free_names
 from steps.cluster.operations.creation.old_volumes import MOST_SERVERS
 from steps.cluster.operations.creation.startup import StartupWatch, explaining_startup, release_unstarted
 from steps.cluster.state.waiting import ClusterSnapshot, wait_until
@@ -215,7 +217,7 @@ def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> C
     """Create the scratch cluster, or return the one that an earlier attempt of this workflow created.
 
     Raises:
-        Refused: Another cluster has the same name, or the cluster is being deleted.
+        Refused: Another cluster or workload has one of its names, or the cluster is being deleted.
         BadParameters: The cleanup journal does not exist.
     """
     name = order.scratch
@@ -240,10 +242,6 @@ def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> C
 def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[Cluster, Object]:
     """Record the scratch cluster in the cleanup journal, and return the InnoDBCluster and Secret to create."""
     name = order.scratch
-    # Do not overwrite a cleanup journal entry that another runbook in this workflow has written.
-    # An existing journal entry is enough, because the cleanup of its runbook also removes the scratch cluster.
-    if (entry := journal.find(kube, workflow)) is None or entry.lock.operation == NAME:
-        journal.add(kube, name, ClusterLock(workflow, NAME, now()))
     owner = owner_of(kube, workflow)
     # A backup from elsewhere may be unrelated to the local cluster with that name.
     source = None if order.location.parameters and order.cluster_spec else kube.find_cluster(order.cluster)
@@ -253,6 +251,11 @@ def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[
         None if source else source_from_backup(kube, order.cluster_spec, order.backup, authenticated=order.encrypted)
     )
     resource = scratch_cluster(name, workflow, source, owner, order, stored, scratch_profiles(kube))
+    require_free_names(kube, resource)
+    # Do not overwrite a cleanup journal entry that another runbook in this workflow has written.
+    # An existing journal entry is enough, because the cleanup of its runbook also removes the scratch cluster.
+    if (entry := journal.find(kube, workflow)) is None or entry.lock.operation == NAME:
+        journal.add(kube, name, ClusterLock(workflow, NAME, now()))
     secret = root_secret(name, new_password())
     add_certificates(resource, secret, kube.namespace)
     secret["metadata"]["labels"][LABEL] = workflow
@@ -275,6 +278,7 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
             The first wait is extended if the pods' grace period is longer.
 
     Raises:
+        Refused: The deletion would stop another workload.
         Temporary: A timeout expired. Calling this again continues the removal.
     """
     found = kube.find_cluster(name)
@@ -282,6 +286,8 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
         log("scratch-cluster-skipped", cluster=name, why=f"it is not the scratch cluster of {workflow}")
         return False
     if found is not None and not found.is_being_deleted:
+        if hazard := deletion_hazard(kube, found):
+            raise Refused(f"The scratch cluster {name} was not removed. {hazard}")
         kube.delete(CLUSTERS, name, uid=found.uid)
         log("scratch-cluster-deletion-started", cluster=name)
     retry_on_conflict(lambda: release_unstarted(kube, name), f"Scratch cluster {name} could not be released")
@@ -318,9 +324,8 @@ def _remove_finalizer(kube: Kube, name: str) -> None:
 
 
 def _belongs(claim: Object, cluster: str) -> bool:
-    labels = Meta(claim).labels
     names = {claim_name(cluster, ordinal) for ordinal in range(MOST_SERVERS)}
-    return labels.get(CLUSTER_LABEL, cluster) == cluster and claim["metadata"]["name"] in names
+    return is_claim_of(claim, cluster) and claim["metadata"]["name"] in names
 
 
 def _delete(kube: Kube, resource: str, name: str) -> None:

@@ -40,6 +40,7 @@ STANDARD_RESOURCES = {
     "jobs": "/apis/batch/v1",
     "poddisruptionbudgets": _POLICY,
     "networkpolicies": "/apis/networking.k8s.io/v1",
+    "rolebindings": "/apis/rbac.authorization.k8s.io/v1",
     **dict.fromkeys(["workflows", "workflowtemplates", "cronworkflows", "workflowtaskresults"], _ARGO),
     **dict.fromkeys(["eventsources", "sensors"], _ARGO),
     "selfsubjectaccessreviews": _ACCESS,

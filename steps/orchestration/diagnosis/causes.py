@@ -12,7 +12,7 @@ from steps.cluster.health.stalls.cures import Cures
 from steps.cluster.health.stalls.names import MAX_NAMES
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
-from steps.cluster.operations.creation.startup import correction_advice, read_obstacles
+from steps.cluster.operations.creation.startup import TAKEN_NAME, correction_advice, read_obstacles
 from steps.cluster.operations.repair.fence import ACCEPT, FENCE, is_fenced
 from steps.cluster.operations.repair.lockout import LOCK_TIMEOUT
 from steps.cluster.operations.repair.state import Survey
@@ -51,6 +51,10 @@ def rejected_secret(cluster: Cluster, login: Login) -> list[Finding]:
 def startup_obstacles(kube: Kube, cluster: Cluster) -> list[Finding]:
     """Report why a new cluster does not start, or why a running one gets no further pod."""
     obstacles = read_obstacles(kube, cluster)
+    if taken := [each for each in obstacles if each.kind == TAKEN_NAME]:
+        return [
+            Finding("startup", CRITICAL, each.seen, "clients cannot reach the cluster", each.cure) for each in taken
+        ]
     if cluster.is_initialized:
         action = "remove that cause; Kubernetes then tries again"
         return [Finding("startup", WARNING, each.seen, "a pod cannot start", action) for each in obstacles]

@@ -16,15 +16,17 @@ from steps.backups.binlogs.values import parse_gtids
 from steps.backups.catalog.listing import FAIL, Backup, read_catalog
 from steps.backups.encryption import Keyring, check_plain_allowed
 from steps.backups.restoring import stored_request
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import template_of
 from steps.clients.mysql.gtid import GtidSet, with_uuids
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BINLOGS_LABEL, CREATED_BY_ANNOTATION
+from steps.cluster.model.operator.data_volumes import is_claim_of
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import CREATE, DEMOTE, Phase, Role, role_of
-from steps.cluster.operations.creation.old_volumes import MOST_SERVERS, leftover_claims
+from steps.cluster.operations.creation.old_volumes import earlier_claims
 from steps.cluster.operations.standby_fence import open_primary
 from steps.cluster.state.restores.recovery import read_recovery
 from steps.cluster.state.restores.state import read_restores
@@ -113,7 +115,11 @@ class _Search:
 
     def _refuse_old_volumes(self) -> None:
         name = self._options.cluster
-        if claims := leftover_claims(self._kube, name, MOST_SERVERS):
+        if found := earlier_claims(self._kube, name, None):
+            claims = list(map(name_of, found))
+            if not all(is_claim_of(claim, name) for claim in found):
+                reason = f"{name} would use volumes that may be another workload's (PVC {', '.join(claims)})"
+                raise Refused.because([f"{reason}. Choose another name"])
             seen = f"{name} would start with the data of a deleted cluster (PVC {', '.join(claims)})"
             action = "Choose another name. Or, if you do not need that data, run this and repeat the run:"
             command = f"kubectl delete pvc {' '.join(claims)} -n {self._kube.namespace}"

@@ -6,7 +6,7 @@ from typing import Any
 
 from steps.backups.scratch.cluster import scratch_name
 from steps.backups.scratch.records import VerificationRequest
-from steps.cluster.model.client import Kube
+from steps.cluster.model.client import CLUSTER_LABEL, Kube
 
 NAMESPACE = "tiphys"
 
@@ -28,5 +28,7 @@ def workflow(kube: Kube, name: str, phase: str = "Running") -> str:
 
 def claim(kube: Kube, name: str) -> None:
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    fields = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec}
+    # The StatefulSet controller copies the labels of its selector to each claim.
+    metadata = {"name": name, "labels": {CLUSTER_LABEL: name.removeprefix("datadir-").rpartition("-")[0]}}
+    fields = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
     kube.create("persistentvolumeclaims", fields)

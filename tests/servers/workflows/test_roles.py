@@ -190,6 +190,8 @@ ACCOUNTS_BY_MODULE = {
         REBUILDS,
     ],
     "cluster/model/spec/creation.py": [RUNBOOKS, "tiphys-clones"],
+    "cluster/model/spec/taken_names.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, "tiphys-clones"],
+    "cluster/model/operator/foreign_workloads.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, REAP, "tiphys-clones"],
     "cluster/model/spec/profiles.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, "tiphys-clones"],
     "cluster/operations/creation/startup.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, REAP, "tiphys-clones"],
     "cluster/model/spec/quota.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, "tiphys-clones"],
@@ -263,6 +265,7 @@ USED_BY_THE_HOURLY_CHECK = [
     *(f"backups/status/{name}.py" for name in ("last_run", "max_age")),
     *(f"cluster/health/{name}.py" for name in ("certificates", "replicas")),
     *(f"cluster/state/{name}.py" for name in ("application_login", "login", "facts/read_facts", "facts/read_kube")),
+    "cluster/model/operator/foreign_workloads.py",
     "cluster/operations/creation/startup.py",
     *(f"orchestration/{name}/start.py" for name in ("auto_repair", "incidents")),
     *(f"orchestration/inspection/{name}.py" for name in ("examine", "triggers")),
@@ -274,6 +277,11 @@ for shared in USED_BY_THE_HOURLY_CHECK:
 
 VARIABLES = {
     ("clients/kube/variables", "resource"): ["pods", "secrets", "configmaps"],
+    ("cluster/model/operator/foreign_workloads", "resource"): ["statefulsets", "deployments", "services"],
+    ("cluster/model/spec/taken_names", "resource"): [
+        *("statefulsets", "deployments", "services", "pods", "poddisruptionbudgets"),
+        *("secrets", "configmaps", "serviceaccounts", "rolebindings"),
+    ],
     ("backups/catalog/foreign_dumps", "PLURAL"): ["mysqlbackups"],
     ("runbooks/backup/operator/backup", "resource"): ["mysqlbackups", "secrets"],
     ("backups/scratch/cluster", "resource"): ["persistentvolumeclaims", "secrets"],

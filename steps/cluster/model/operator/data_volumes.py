@@ -6,6 +6,7 @@ import re
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.quantities import amount
+from steps.cluster.model.client import CLUSTER_LABEL
 from steps.cluster.model.operator.names import data_claim
 from steps.cluster.model.resource import Cluster
 from steps.core.documents import lookup
@@ -39,6 +40,11 @@ def working_classes(claims: list[Object]) -> list[str]:
     """Return the storage classes of the claims that have a volume."""
     classes = {lookup(claim, "spec", "storageClassName") for claim in claims if lookup(claim, "spec", "volumeName")}
     return sorted(filter(None, classes))
+
+
+def is_claim_of(claim: Object, cluster: str) -> bool:
+    """Return whether a cluster's StatefulSet has created a claim. Claims have no owner, but they get its labels."""
+    return bool(lookup(claim, "metadata", "labels", CLUSTER_LABEL) == cluster)
 
 
 def spec_with_size(size: str) -> Object:

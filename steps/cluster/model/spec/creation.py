@@ -28,6 +28,7 @@ from steps.cluster.model.spec.innodbcluster import ClusterRequest, claim_name, n
 from steps.cluster.model.spec.profiles import PROFILES, Profiles, read_profiles
 from steps.cluster.model.spec.references import exists, missing_objects
 from steps.cluster.model.spec.source import SourceSpec
+from steps.cluster.model.spec.taken_names import require_free_names
 from steps.cluster.model.tls import trust_for
 from steps.core.advice import Advice
 from steps.core.documents import lookup
@@ -43,10 +44,11 @@ def plan_cluster(kube: Kube, name: str, request: ClusterRequest, source: SourceS
 
     Raises:
         BadParameters: A setting or a profile is invalid.
-        Refused: The cluster could not start, or Tiphys could not verify its certificates.
+        Refused: One of its names is taken, the cluster could not start, or Tiphys could not verify its certificates.
     """
     profiles = read_profiles(kube, request.profile)
     resource = build_cluster(name, request, profiles, source)
+    require_free_names(kube, resource)
     if profiles:
         _check_profiles(kube, resource, profiles)
     quota.fit_quota(kube, resource)

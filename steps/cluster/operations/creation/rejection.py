@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.foreign_workloads import deletion_hazard
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.waiting import ClusterRejected
 from steps.core.errors import StepError
@@ -24,10 +25,14 @@ def rejection_error(kube: Kube, resource: Cluster) -> ClusterRejected:
     target = f"{name} -n {kube.namespace}"
     reason = _rejection_reason(kube, resource.uid) or (f"run kubectl describe innodbcluster {target} to see the reason")
     # The cluster must be deleted, because the operator ignores spec changes until a cluster has first become ready.
+    cure = (
+        f"Delete it with kubectl delete innodbcluster {target}. Then deploy it again with a different version, or "
+        "upgrade the operator first. Volumes and Secrets are kept."
+    )
+    if hazard := deletion_hazard(kube, resource):
+        cure = f"Deploy it under another name and with a different version. {hazard}"
     return ClusterRejected(
-        f"The operator rejected InnoDBCluster {name} and will not create its servers: {reason}. Delete it with kubectl "
-        f"delete innodbcluster {target}. Then deploy it again with a different version, or upgrade the operator "
-        "first. Volumes and Secrets are kept."
+        f"The operator rejected InnoDBCluster {name} and will not create its servers: {reason}. {cure}"
     )
 
 

@@ -15,7 +15,8 @@ from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.pods import conditions, container_statuses, is_ready, name_of
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import SCRATCH_LABEL
-from steps.cluster.model.operator.data_volumes import claim_ordinal, working_classes
+from steps.cluster.model.operator.data_volumes import claim_ordinal, is_claim_of, working_classes
+from steps.cluster.model.operator.foreign_workloads import deletion_hazard, foreign_workloads
 from steps.cluster.model.operator.names import router_deployment
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.waiting import crash_loop
@@ -26,6 +27,8 @@ from steps.core.log import log
 from steps.core.polling import now
 from steps.core.text import sentence
 
+TAKEN_NAME = "name"
+"""The kind of obstacle for an object of another workload."""
 CHECK_SECONDS = 5.0
 SETTLE_SECONDS = 30.0
 """Time for which an obstacle must last. A controller often fails once, because another object does not exist yet."""
@@ -40,7 +43,7 @@ class Obstacle:
     """A reason why pods do not start.
 
     Attributes:
-        kind: volume, admission, scheduling, image, memory or crash.
+        kind: name, volume, admission, scheduling, image, memory or crash.
         may_pass: Whether it can end without help, as when an autoscaler adds a node.
     """
 
@@ -55,6 +58,9 @@ class Obstacle:
 
 def read_obstacles(kube: Kube, cluster: Cluster) -> list[Obstacle]:
     """Return one obstacle of each kind, with causes before their consequences."""
+    with suppress(Forbidden):  # Not every account that diagnoses a cluster may read workloads.
+        if taken := _taken_names(kube, cluster):
+            return taken
     servers = kube.servers(cluster.name)
     routers = kube.routers(cluster.name)
     found: list[Obstacle] = []
@@ -73,6 +79,19 @@ def read_obstacles(kube: Kube, cluster: Cluster) -> list[Obstacle]:
         first_of_kind.setdefault(obstacle.kind, obstacle)
     is_scratch = SCRATCH_LABEL in cluster.labels
     return [_for_scratch(each) if is_scratch else each for each in first_of_kind.values()]
+
+
+def _taken_names(kube: Kube, cluster: Cluster) -> list[Obstacle]:
+    of_routers = [("Service", cluster.name), ("Deployment", router_deployment(cluster.name))]
+    used = [each for each in foreign_workloads(kube, cluster) if cluster.router_count or each not in of_routers]
+    if not used:
+        return []
+    objects = " and the ".join(f"{kind} {name}" for kind, name in used)
+    seen = f"the operator takes the {objects} of another workload for its own"
+    cure = "Create the cluster under another name."
+    if cluster.is_initialized:
+        cure = "Back up the cluster if it has data, and restore it under another name."
+    return [Obstacle(TAKEN_NAME, seen, f"{cure} {deletion_hazard(kube, cluster)}".rstrip())]
 
 
 def _for_scratch(obstacle: Obstacle) -> Obstacle:
@@ -147,9 +166,12 @@ def correction_advice(kube: Kube, cluster: Cluster, obstacles: Sequence[Obstacle
     """Return how to replace a cluster that never started, because the operator ignores changes to its spec."""
     if cluster.is_initialized or SCRATCH_LABEL in cluster.labels or not obstacles:
         return []
-    claims: list[Object] = []
-    with suppress(Forbidden):
-        claims = kube.all("persistentvolumeclaims")
+    try:
+        if foreign_workloads(kube, cluster):
+            return []
+        claims = [claim for claim in kube.all("persistentvolumeclaims") if is_claim_of(claim, cluster.name)]
+    except Forbidden:  # The commands must not delete objects whose owner is unknown.
+        return []
     own = [claim for claim in claims if claim_ordinal(cluster.name, name_of(claim)) is not None]
     empty = [name_of(claim) for claim in own if _holds_no_data(claim, cluster)]
     kubectl = f"kubectl -n {kube.namespace}"

@@ -56,9 +56,9 @@ def add(kube, kind, name, labels=None, **fields):
     return kube.create(f"{kind.lower()}s", {"apiVersion": "v1", "kind": kind, "metadata": metadata, **fields})
 
 
-def add_claim(kube, name, volume="", **spec):
+def add_claim(kube, name, volume="", cluster="shop", **spec):
     spec |= {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    claim = add(kube, "PersistentVolumeClaim", name, spec=spec)
+    claim = add(kube, "PersistentVolumeClaim", name, {CLUSTER_LABEL: cluster}, spec=spec)
     patch = {"spec": {"volumeName": volume.format(**claim["metadata"]) or None}}
     return kube.patch("persistentvolumeclaims", name, patch)
 
@@ -208,6 +208,7 @@ def test_removal_keeps_every_volume_that_could_hold_data(kube):
     add_claim(kube, "datadir-shop-2", "prepared-by-hand")
     add_claim(kube, "datadir-shop-3", "pvc-{uid}", dataSource={"kind": "VolumeSnapshot", "name": "last"})
     add_claim(kube, "datadir-shop-2-0")
+    add_claim(kube, "datadir-shop-4", cluster="other")
 
     def deleted():
         advice = correction_advice(kube, cluster, [Obstacle("volume", "", "")])
