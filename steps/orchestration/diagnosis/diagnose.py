@@ -18,7 +18,8 @@ from steps.cluster.health.stalls.routers import check_routers
 from steps.cluster.health.storage import new_volume_advice
 from steps.cluster.model.client import Kube
 from steps.cluster.model.unconfigured import unconfigured_servers
-from steps.cluster.operations.repair.plan import Request, make_plan
+from steps.cluster.operations.repair.failed_rejoin import failed_rejoins
+from steps.cluster.operations.repair.plan import Outsider, Request, make_plan
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.operations.repair.survey import Surveyor
 from steps.cluster.state.activity.model import MemberActivity
@@ -121,7 +122,8 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
         diverged = [causes.conflict(cluster.name, pod) for pod in resources.conflicting]
         diverged += diverged_findings(kube, snapshot, credentials, errant or {}, comparison, resources.conflicting)
     plan = make_plan(survey, Request())
-    to_rebuild = {each.parameters.get("member") for each in advice_of(cluster.name, diverged)}
+    stranded = failed_rejoins(survey, plan, snapshot.servers)
+    to_rebuild = {*stranded, *(each.parameters.get("member") for each in advice_of(cluster.name, diverged))}
     if plan.is_running:
         plan = replace(plan, actions=tuple(each for each in plan.actions if not group.is_futile(each, to_rebuild)))
     new_servers = judge_new_servers(cluster, snapshot.topology)
@@ -134,6 +136,7 @@ def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float
         advice_of(cluster.name, [*secret, *lockouts][:1]),
         advice_of(cluster.name, clones),
         advice_of(cluster.name, diverged),
+        [group.rebuild_advice(cluster.name, Outsider(pod, "a repair could not rejoin it")) for pod in stranded[:1]],
         group.with_completion(for_outsider, completion, unconfigured_servers(cluster), survey, plan),
         new_volume_advice(cluster, resources.deleted_claims, plan.source, "A deleted claim needs a rebuild."),
     )

@@ -11,6 +11,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.locks.hold import HeldLock
 from steps.cluster.operations.event_handover import enable_events
 from steps.cluster.operations.repair import actions
+from steps.cluster.operations.repair.failed_rejoin import record_failed_rejoin
 from steps.cluster.operations.repair.lockout import REFUSALS
 from steps.cluster.operations.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan
 from steps.cluster.operations.repair.state import Survey
@@ -62,6 +63,7 @@ class Repair:
         self._started = now()
         self._attempts: Counter[Action] = Counter()
         self._errors: dict[str, str] = {}
+        self._stranded: set[str] = set()
         self._since: dict[object, float] = {}
         self._settle_seconds = SETTLE_SECONDS
         self._was_written = False
@@ -93,6 +95,7 @@ class Repair:
             return None
         self._record_losses(survey, plan)
         pending = [action for action in plan.actions if not self._is_abandoned(action, plan)]
+        self._record_stranded(survey, plan)
         # Delays run concurrently, and start again if an action was unnecessary in between.
         self._since = {key: self._since.get(key, now()) for key in [*pending, plan.situation]}
         if plan.is_running and plan.source and not self._was_written and not _must_act_first(plan):
@@ -181,6 +184,13 @@ class Repair:
             self._held.save(
                 {"losses": list(dict.fromkeys([*self._saved("losses"), *plan.losses])), "unchecked": unchecked}
             )
+
+    def _record_stranded(self, survey: Survey, plan: Plan) -> None:
+        """Record each abandoned rejoin at once, because the run can still fail before its summary."""
+        for action in plan.actions:
+            if action.kind is Kind.REJOIN and action.pod not in self._stranded and self._is_abandoned(action, plan):
+                record_failed_rejoin(self._surveyor.kube, survey, action.pod)
+                self._stranded.add(action.pod)
 
     def _take(self, survey: Survey, action: Action) -> None:
         log("repair-action-started", action=action.kind.value, pod=action.pod, what=action.text)

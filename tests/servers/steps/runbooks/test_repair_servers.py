@@ -21,6 +21,7 @@ from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.repair import plan
 from steps.cluster.state.topology import read_topology
 from steps.core.errors import BadParameters, Refused, TimedOut
+from steps.orchestration.diagnosis.diagnose import diagnose_cluster
 from steps.orchestration.diagnosis.follow_up import follow_up
 from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.repair_cluster.archive import read_archived
@@ -140,6 +141,27 @@ def test_archived_transactions_are_read(group, own_moto_bucket, monkeypatch):
     assert read_archived(cluster)[0].contains(written)
     cluster["metadata"]["creationTimestamp"] = (datetime.now(UTC) + timedelta(days=1)).isoformat()
     assert read_archived(cluster) == (None, "empty")
+
+
+@pytest.mark.variation
+def test_server_that_a_repair_could_not_rejoin_is_offered_a_rebuild(kube, tmp_path):
+    def advised():
+        return [(each.runbook, each.parameters.get("member")) for each in diagnose_cluster(kube, "demo").advice]
+
+    variable = "group_replication_gtid_assignment_block_size"
+    block_size = f"SET GLOBAL {variable} = {{}}"
+    with own_group(kube, tmp_path, 2) as (primary, returned):
+        sql(returned, "STOP GROUP_REPLICATION", block_size.format(7))
+        assert advised() == [("repair-cluster", None)]
+        assert "could not rejoin" in repair().summary
+        assert advised() == [("rebuild-member", "demo-1")]
+
+        sql(returned, block_size.format(sql(primary, f"SELECT @@{variable}")[0][0]))
+        assert "2 of 2 members are ONLINE" in repair().summary
+        sql(primary, "CREATE SCHEMA later")
+        eventually(lambda: sql(returned, "SHOW SCHEMAS LIKE 'later'"))
+        sql(returned, "STOP GROUP_REPLICATION")
+        assert advised() == [("repair-cluster", None)]
 
 
 @pytest.mark.soak
