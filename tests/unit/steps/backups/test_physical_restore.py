@@ -138,7 +138,11 @@ def wait_for_clone(donor, *pods):
     """Wait for the clone in a fake cluster that has the given pods. Time out after 10 s without progress."""
     cluster = Cluster(metadata={"name": "copy"}, spec={"instances": 1})
     kube = SimpleNamespace(
-        cluster=lambda _: cluster, servers=lambda _: list(pods), routers=lambda _: [], all=lambda *_, **__: []
+        cluster=lambda _: cluster,
+        servers=lambda _: list(pods),
+        routers=lambda _: [],
+        all=lambda *_, **__: [],
+        find=lambda *_: None,
     )
     return seed._wait_for_group(kube, "copy", SimpleNamespace(manifest=backup()), donor, 10)
 

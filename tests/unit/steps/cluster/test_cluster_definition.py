@@ -137,6 +137,7 @@ def test_refused_settings_create_no_objects() -> None:
     kube = SimpleNamespace(
         find=lambda *_: None,
         find_cluster=lambda _: None,
+        clusters=list,
         all=lambda _: [],
         create=lambda resource, body: created.append(resource) or body,
     )
