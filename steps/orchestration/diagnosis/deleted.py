@@ -1,10 +1,12 @@
-"""Recognizes a deleted cluster by the volumes that it has left. deploy-cluster brings it back."""
+"""Recognizes a deleted cluster by the volumes or the backups that it has left, and says how to bring it back."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from contextlib import closing
 
+from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.catalog.listing import Backup, Catalog
 from steps.backups.status.backups import catalog_or_error
 from steps.clients.kube.api import Object
@@ -12,11 +14,14 @@ from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
+from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.finding import CRITICAL, Finding
 from steps.cluster.model.client import Kube
+from steps.cluster.model.operator.data_volumes import is_claim_of
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.old_volumes import earlier_claims
 from steps.core.advice import Advice, Risk, manual
+from steps.core.errors import StepError
 from steps.core.submission import submit
 from steps.core.text import sentence
 
@@ -54,13 +59,36 @@ def deleted_cluster(kube: Kube, cluster: str, severity: str = CRITICAL) -> list[
         cure = submit("deploy-cluster", reason, cluster=cluster)
     else:
         cure = ask_for_version(cluster, kube.namespace)
-    removal = manual(
-        f"Only if it was deleted on purpose, run:\nkubectl delete pvc {' '.join(names)} -n {kube.namespace}",
-        f"Deleting the volumes of {cluster} destroys its data.",
-        Risk.DATA_LOSS,
-    )
-    finding = Finding(CHECK, severity, seen, "the cluster was deleted, but its data was not", advice=[cure, removal])
+    advice = [cure]
+    if own := [name_of(claim) for claim in claims if is_claim_of(claim, cluster)]:
+        action = f"Only if it was deleted on purpose, run:\nkubectl delete pvc {' '.join(own)} -n {kube.namespace}"
+        advice.append(manual(action, f"Deleting the volumes of {cluster} destroys its data.", Risk.DATA_LOSS))
+    finding = Finding(CHECK, severity, seen, "the cluster was deleted, but its data was not", advice=advice)
     return [finding.in_namespace(kube.namespace)]
+
+
+def lost_cluster(cluster: str, namespace: str) -> list[Finding]:
+    """Report the backups of a cluster that has neither an InnoDBCluster nor volumes."""
+    catalog = catalog_or_error()
+    if isinstance(catalog, str) or not catalog.of(cluster, namespace):
+        return []
+    seen = f"there is no InnoDBCluster {cluster} and none of its volumes, but this namespace has backups of it"
+    until = "latest" if _may_have_archive(cluster, namespace) else None
+    source = "its newest backup and its binlog archive" if until else "its newest backup, without any later writes"
+    reason = f"{sentence(seen)} This restores it from {source}. If it has a standby, promote that instead."
+    restore = submit("restore", reason, cluster=cluster, create=True, like="backup", backup="latest", until=until)
+    finding = Finding(
+        "cluster", CRITICAL, seen, "the cluster is lost, unless it was deleted on purpose", advice=[restore]
+    )
+    return [finding.in_namespace(namespace)]
+
+
+def _may_have_archive(cluster: str, namespace: str) -> bool:
+    try:
+        with closing(Bucket.from_environment()) as bucket:
+            return bool(archives_of(bucket, namespace, cluster))
+    except StepError:
+        return True  # The restore then reports the problem, and does not silently omit the archived writes.
 
 
 def unfinished_deletion(cluster: Cluster, servers: Sequence[Object]) -> list[Finding]:

@@ -27,7 +27,7 @@ from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME
 from steps.core.runbook import effect_of, lock_owner
 from steps.orchestration.auto_repair.start import start_after_check
-from steps.orchestration.diagnosis.deleted import deleted_cluster
+from steps.orchestration.diagnosis.deleted import deleted_cluster, lost_cluster
 from steps.orchestration.incidents.new_primary import notice_new_primary
 from steps.orchestration.inspection import triggers
 from steps.orchestration.inspection.examine import CheckedCluster, examine
@@ -97,8 +97,12 @@ def _missing_clusters(kube: Kube, declarations: Declarations, existing: list[Clu
     """Report the clusters of which only volumes or a declaration remain. An undeclared one may be gone on purpose."""
     declared = declarations.missing(existing)
     findings = dict(judge_missing(declarations, existing))
+    with_claims = clusters_with_claims(kube)
+    for name in sorted(set(declared) - with_claims):
+        for finding in lost_cluster(name, kube.namespace):
+            findings[name] = finding
     # The clusters are listed again, because one may have been created since.
-    for name in sorted(clusters_with_claims(kube) - {each.name for each in kube.clusters()}):
+    for name in sorted(with_claims - {each.name for each in kube.clusters()}):
         for finding in deleted_cluster(kube, name, CRITICAL if name in declared else WARNING):
             findings[name] = finding
     return list(findings.items())

@@ -17,7 +17,7 @@ from steps.cluster.model.policy.declared import read_declarations, with_declared
 from steps.core import polling
 from steps.core.declare import option, step, target_options
 from steps.core.log import log
-from steps.orchestration.diagnosis.deleted import deleted_cluster
+from steps.orchestration.diagnosis.deleted import deleted_cluster, lost_cluster
 from steps.orchestration.inspection.examine import CheckedCluster, examine
 from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, log_finding, log_findings, write_reports
 from steps.orchestration.schedules.mirrors import absent_cluster
@@ -47,7 +47,8 @@ def check_cluster(namespace: str, cluster: str, fail_on: str, print_json: bool) 
 
 @short_time_limits()
 def _check_absent(kube: Kube, cluster: str) -> list[Finding]:
-    findings = [*deleted_cluster(kube, cluster), *_check_only_mirrors(kube, cluster)]
+    remains = deleted_cluster(kube, cluster) or lost_cluster(cluster, kube.namespace)
+    findings = [*remains, *_check_only_mirrors(kube, cluster)]
     for finding in findings:
         log_finding(cluster, finding)
     return findings
@@ -58,13 +59,7 @@ def _check_only_mirrors(kube: Kube, cluster: str) -> list[Finding]:
     declarations = read_declarations(kube)
     if cluster in declarations.missing([]):
         return []
-    catalog = catalog_or_error()
-    findings = check_mirrors(absent_cluster(declarations, kube.namespace, cluster), catalog, only_pulled=True)
-    if findings and not isinstance(catalog, str) and catalog.of(cluster, kube.namespace):
-        seen = f"there is no InnoDBCluster {cluster}, but this namespace has its own backups of one"
-        action = "restore it, or remove its backups if it was deleted on purpose"
-        findings.insert(0, Finding("cluster", CRITICAL, seen, "a local cluster of this name may be lost", action))
-    return findings
+    return check_mirrors(absent_cluster(declarations, kube.namespace, cluster), catalog_or_error(), only_pulled=True)
 
 
 @short_time_limits()
