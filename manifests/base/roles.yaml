@@ -290,6 +290,10 @@ rules:
   - apiGroups: [""]
     resources: ["pods/log", "services"]
     verbs: ["get"]
+  # The operator may have taken another workload for the cluster's own.
+  - apiGroups: ["apps"]
+    resources: ["statefulsets", "deployments"]
+    verbs: ["get"]
   # Automatic repairs can be requested here.
   - apiGroups: [""]
     resources: ["configmaps"]

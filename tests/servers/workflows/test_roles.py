@@ -191,7 +191,7 @@ ACCOUNTS_BY_MODULE = {
     ],
     "cluster/model/spec/creation.py": [RUNBOOKS, "tiphys-clones"],
     "cluster/model/spec/taken_names.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, "tiphys-clones"],
-    "cluster/model/operator/foreign_workloads.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, REAP, "tiphys-clones"],
+    "cluster/model/operator/foreign_workloads.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, REAP, INCIDENTS],
     "cluster/operations/repair/failed_rejoin.py": ["tiphys-repairs"],
     "cluster/model/spec/profiles.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, "tiphys-clones"],
     "cluster/operations/creation/startup.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, REAP, "tiphys-clones"],

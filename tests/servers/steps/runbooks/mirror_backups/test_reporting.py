@@ -19,7 +19,7 @@ from steps.backups.mirror.status import MirrorStatus, read_statuses
 from steps.clients.kube.workflows import arguments_of
 from steps.cluster.model.resource import Cluster
 from steps.core.caveats import take_caveats
-from steps.core.errors import BadParameters, FoundCritical
+from steps.core.errors import FoundCritical
 from steps.core.submission import submit
 from steps.orchestration.schedules.mirrors import mirror_verification
 from steps.runbooks.check_cluster.step import check_cluster
@@ -70,7 +70,7 @@ def test_site_without_the_cluster_shows_the_recoverable_time(site, tiphys):
 def test_pushed_mirror_does_not_make_a_lost_cluster_healthy(site, tiphys):
     site.back_up()
     site.mirror()
-    with pytest.raises(BadParameters, match="shop"):
+    with pytest.raises(FoundCritical, match="no InnoDBCluster shop"):
         check()
     assert json.loads(tiphys("clusters", "--json"))["clusters"][0]["health"]["status"] == "missing"
 

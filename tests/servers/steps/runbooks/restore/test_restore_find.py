@@ -27,6 +27,9 @@ class Namespace:
     def find_cluster(self, name):
         return Cluster({"metadata": {"name": name}, "spec": {"instances": 3}}) if name == "there" else None
 
+    def clusters(self):
+        return [self.find_cluster("there")]
+
     def find(self, resource, name):
         return self.find_cluster(name) if resource == "innodbclusters" else None
 
