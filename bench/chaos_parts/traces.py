@@ -23,6 +23,7 @@ LASTING = (
     "tiphys.dev/created-by",
     "tiphys.dev/rebooted-at",
     "tiphys.dev/seen-primary",
+    "tiphys.dev/past-runs",
     "tiphys.dev/about",
     "tiphys.dev/cluster-selector",
 )

@@ -204,6 +204,7 @@ class StepCommand(click.Command):
     outputs: type | None
     options: type | None = None
     role: Role | None = None
+    first_check: Callable[[dict[str, Any]], None] | None = None
 
     def call(self, **values: Any) -> Any:
         """Call the function with the values of its options."""
@@ -242,8 +243,14 @@ class StepCommand(click.Command):
         return [param.file for param in self.params if isinstance(param, InputOption) and param.needed]
 
 
-def step(name: str, role: Role | None = None) -> Callable[[Callable[..., Any]], StepCommand]:
-    """Return a decorator that turns a typed function into a step. See the module docstring for an example."""
+def step(
+    name: str, role: Role | None = None, *, first_check: Callable[[dict[str, Any]], None] | None = None
+) -> Callable[[Callable[..., Any]], StepCommand]:
+    """Return a decorator that turns a typed function into a step. See the module docstring for an example.
+
+    Args:
+        first_check: Called with the options before the checks that all steps share, such as that of the approval.
+    """
 
     def declare(function: Callable[..., Any]) -> StepCommand:
         @functools.wraps(function)
@@ -261,6 +268,7 @@ def step(name: str, role: Role | None = None) -> Callable[[Callable[..., Any]], 
         command.outputs = returned if dataclasses.is_dataclass(returned) else None  # type: ignore[assignment]
         command.options = options
         command.role = role
+        command.first_check = first_check
         return command
 
     return declare
@@ -279,6 +287,8 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
     log("step-started", **{key: value for key, value in values.items() if "password" not in key})
     try:
         with reporting_unchanged(unless=lambda: command.role != "preflight"):
+            if command.first_check:
+                command.first_check(values)
             _wait_for_rollback(values)
             _end_dead_sessions(command, values)
             _refuse_standby(values)

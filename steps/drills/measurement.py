@@ -30,6 +30,8 @@ from steps.drills.workload.write_clients import ClientHistory, ClientRecord
 SCHEMA = 1
 """File format version. Increment it if older releases would misread the file."""
 FILE = "measurement.json.gz"
+LOST_FILE = "measurement-lost.txt"
+"""Uploaded instead of `FILE` if a fault was injected, but the pod that measured it was lost."""
 
 STORED_NAMES = {
     "gaps": "holes",
@@ -275,6 +277,16 @@ def save_outputs(measurement: Measurement) -> MeasureOutputs:
     if measurement.end == "aborted":
         keep(path)
     return MeasureOutputs(measurement.end, path)
+
+
+def read_uploaded() -> Measurement | None:
+    """Return the measurement that an earlier attempt of this step has uploaded, or None if none can be read."""
+    try:
+        with closing(Bucket.from_environment(connections=1)) as bucket:
+            content = bucket.get(f"{os.environ['TIPHYS_ARTIFACT_FOLDER']}/{FILE}")
+    except (StepError, KeyError):
+        return None
+    return from_json(json.loads(gzip.decompress(content)))
 
 
 def keep(path: Path) -> None:

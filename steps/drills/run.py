@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict, fields, replace
 
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, require_verified_router
-from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.locks import cluster_lock, journal, past_runs
 from steps.cluster.locks.history import HistoryStore
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.model.client import Kube
@@ -25,7 +25,7 @@ from steps.cluster.operations.join_guard import guarding_joins
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state import ledger as ledger_table
 from steps.cluster.state.topology import RECOVERING
-from steps.core.errors import Refused, StepError
+from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.outputs import report_unchanged
 from steps.drills.abort_limits import AbortLimits, KillSwitch, StopReason, recovery_timeout
@@ -323,9 +323,18 @@ class Drill:
             self._snapshots.append(snapshot)
             self._abort_limits.update_group(snapshot)
 
+    def _record_injection(self, target: Target) -> None:
+        """Record the fault before it is injected, so that a later attempt of this run ends the drill instead."""
+        facts = self._facts
+        state = {"target": (target.router or target).pod}
+        record = past_runs.PastRun(workflow=facts.workflow, operation=self._fault.name, state=state)
+        if not past_runs.add(self._context.kube, facts.cluster, record, needs_lock=True):
+            raise Temporary("Another attempt of this run has injected the fault. A retry of this step ends the drill.")
+
     def _inject_and_watch(self) -> None:
         measurement, fault, injection = self._measurement, self._fault, self._injection
         target = as_last_seen(measurement.target, self._sampler)
+        self._record_injection(target)
         injection.begin(target)
         injected_at = proof_checked_at = writes_checked_at = measurement.injected_at or 0.0
         proof: Proof | None = None

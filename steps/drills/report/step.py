@@ -13,7 +13,7 @@ from steps.core.advice import offer
 from steps.core.declare import artifact, input_file, parameter, step
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
-from steps.core.report.verdict import ERRORS
+from steps.core.report.verdict import ERRORS, Outcome
 from steps.drills import measurement as measurements
 from steps.drills import options
 from steps.drills.measurement import FILE as MEASUREMENT
@@ -112,7 +112,7 @@ def write(result: Result, folder: Path) -> DrillReportOutputs:
 class LateReportOutputs:
     made: bool = parameter("Whether this step wrote a report.")
     verdict: str = parameter(
-        "Verdict in the run's report: PASS, FAIL, INVALID or ABORTED. Empty if there is no report.", is_global=True
+        "Verdict: PASS, FAIL, INVALID or ABORTED. Empty if the drill ended without one.", is_global=True
     )
     html: Path | None = artifact("HTML report.", FILES[0])
     json: Path | None = artifact("JSON report.", FILES[1])
@@ -138,8 +138,9 @@ def late_report(bucket: Bucket, source: str, folder: Path) -> LateReportOutputs:
         log("report-skipped", why="the drill already has a report")
         return LateReportOutputs(False, read_verdict(bucket.get(f"{source}/{FILES[1]}")), None, None, None)
     if f"{source}/{MEASUREMENT}" not in stored_keys:
-        log("report-skipped", why="nothing was measured")
-        return LateReportOutputs(False, "", None, None, None)
+        is_lost = f"{source}/{measurements.LOST_FILE}" in stored_keys
+        log("report-skipped", why="the measurement was lost" if is_lost else "nothing was measured")
+        return LateReportOutputs(False, Outcome.INVALID.value if is_lost else "", None, None, None)
     for name in (MEASUREMENT, VERIFICATION):
         if f"{source}/{name}" in stored_keys:
             (folder / f"kept-{name}").write_bytes(bucket.get(f"{source}/{name}"))

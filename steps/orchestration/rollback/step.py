@@ -21,6 +21,7 @@ from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.event_handover import keeping_events, resume_events
 from steps.cluster.operations.join_guard import guarding_joins
 from steps.cluster.operations.switching.pending import wait_for_group_action
+from steps.cluster.state import ledger
 from steps.cluster.state.primary import primary_session
 from steps.cluster.state.work_tables import remove_leftovers
 from steps.core.declare import step, target_options
@@ -123,7 +124,7 @@ def clear_ledger(kube: Kube, cluster: Cluster, runs: Collection[str], *, seconds
     """Delete the test rows that the drills `runs` wrote to the ledger table, and return the runs that had rows.
 
     The table is dropped if it is empty afterwards. Any work tables that `undo-transaction` left behind are dropped too.
-    Rows that differ between members are kept as evidence.
+    Rows that differ between members, or that are marked to be kept, are not deleted.
 
     If the cluster is not writable, nothing is deleted. The rows are harmless, and the `reap` job retries later.
 
@@ -136,7 +137,9 @@ def clear_ledger(kube: Kube, cluster: Cluster, runs: Collection[str], *, seconds
 
     def clear(primary: Connection) -> list[str]:
         remove_leftovers(primary)
-        return clear_unless_diverged(kube, cluster.name, root_credentials(kube, cluster), primary, runs)
+        unmarked = ledger.runs(primary) if ledger.exists(primary) else []
+        removable = [run for run in runs if run in unmarked]
+        return clear_unless_diverged(kube, cluster.name, root_credentials(kube, cluster), primary, removable)
 
     cleared = on_primary(kube, cluster, clear, seconds) or []
     if cleared:

@@ -27,6 +27,7 @@ from steps.drills.measurement import MeasureOutputs, save_outputs
 from steps.drills.run import reporting_refusal, run_drill
 from steps.drills.target import choose_target, require_preconditions
 from steps.drills.workload.http_clients import require_answers
+from steps.orchestration.rollback.repeated_drill import end_if_injected
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -51,7 +52,7 @@ class FailoverMeasureOptions(drill_options.MeasureOptions, FailoverOptions):
     hold_seconds: float = option_field(drill_options.hold)
 
 
-@step("drill-measure", "change")
+@step("drill-measure", "change", first_check=end_if_injected)
 def drill_measure(options: FailoverMeasureOptions) -> MeasureOutputs:
     """Inject the fault and measure its impact on clients.
 

@@ -33,6 +33,7 @@ from steps.drills.measurement import MeasureOutputs, save_outputs
 from steps.drills.options import DrillOptions, MeasureOptions
 from steps.drills.run import reporting_refusal, run_drill
 from steps.drills.workload.http_clients import require_answers
+from steps.orchestration.rollback.repeated_drill import end_if_injected
 from steps.runbooks.node_drain_drill import options as drain_options
 
 
@@ -72,7 +73,7 @@ class DrainMeasureOptions(MeasureOptions, NodeDrainOptions):
     spread_members: bool = option_field(drain_options.spread)
 
 
-@step("drain-measure", "change")
+@step("drain-measure", "change", first_check=end_if_injected)
 def drain_measure(options: DrainMeasureOptions) -> MeasureOutputs:
     """Drain a member's node, uncordon it after hold-seconds, and measure the impact on clients.
 

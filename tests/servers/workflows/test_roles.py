@@ -256,6 +256,10 @@ ACCOUNTS_BY_MODULE["cluster/locks/history.py"] = [
     *SWITCHING,
     *(each.account for each in declarations().values() if each.cluster_lock),
 ]
+ACCOUNTS_BY_MODULE["cluster/locks/past_runs.py"] = [
+    each.account for each in declarations().values() if each.cluster_lock or each.faults
+]
+ACCOUNTS_BY_MODULE["orchestration/rollback/repeated_drill.py"] = [RUNBOOKS, DRAINS]
 ACCOUNTS_BY_MODULE["cluster/operations/dead_sessions.py"] = [
     *(REAP, BACKUPS, GAME_DAYS, "tiphys-clones", "tiphys-comparisons"),
     *(each.account for each in declarations().values() if each.needs_approval or each.never_ends),
