@@ -21,9 +21,9 @@ from typing import Any, ClassVar, Generic, TypeVar, cast
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.health.primary_state import primary_state_warnings
-from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.locks import cluster_lock, journal, past_runs
 from steps.cluster.locks.history import History, HistoryStore
-from steps.cluster.locks.hold import HeldLock, hold_lock, interrupted_run, lock_refusals
+from steps.cluster.locks.hold import HeldLock, acquire_lock, hold_lock, interrupted_run, lock_refusals
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
@@ -49,7 +49,7 @@ from steps.cluster.state.lost_quorum import make_way_for_repair
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.advice import Advice, offer_only
 from steps.core.blocker import Blocker, split_blockers
-from steps.core.declare import TargetOptions
+from steps.core.declare import RUNBOOK, TargetOptions
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.outputs import PLAN, reporting_unchanged, write_output
@@ -71,6 +71,7 @@ FAILURE = "failure"
 RELEASE_SECONDS = 60.0
 """Time to keep retrying the release of the lock before leaving it to the exit handler."""
 REFUSED = "The run was refused, and nothing was changed:"
+_REFUSED_AGAIN = "This attempt was refused:"
 _MAX_PLAN = 10_000
 """Limit on the characters of a plan that are added to the Workflow."""
 
@@ -136,6 +137,7 @@ class Change(ABC, Generic[Options, Outputs, Found]):
         polls_stop_reason: Whether the runbook checks `stop_reason` while it works. If not, SIGTERM ends the process
             at once, and the exit handler rolls back.
         always_asks: Whether `preflight` asks for approval on every cluster, and not only in production.
+        records_start: Whether a runbook without `cluster_lock` records that it began, for a later attempt's summary.
         stop_reason: Returns the reason to stop after a SIGTERM, or an empty string.
         verified: Whether the change has passed `verify`.
         held: The cluster lock. It exists from `apply` onwards, if the declaration has `cluster_lock`.
@@ -144,8 +146,10 @@ class Change(ABC, Generic[Options, Outputs, Found]):
     declaration: ClassVar[Declaration]
     polls_stop_reason: ClassVar[bool] = False
     always_asks: ClassVar[bool] = False
+    records_start: ClassVar[bool] = False
     verified = False
     _failure = ""
+    _earlier_change = ""
     _adds_guard_events = True
     _earlier_history = History()
     _final_history: History | None = None
@@ -265,7 +269,8 @@ class Change(ABC, Generic[Options, Outputs, Found]):
 
     def run(self) -> Outputs:
         """Plan the change, and make it unless the run is dry, refused or waits for approval."""
-        with reporting_unchanged(unless=self.may_have_changed):
+        with reporting_unchanged(unless=self.may_have_changed), self._naming_earlier_attempt():
+            self._load_record()
             self._load_earlier_attempts()
             plan = self._checked_plan()
             if plan.refusals:
@@ -274,6 +279,8 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             if summary := self._reason_to_end(plan):
                 return self.outputs(summary, plan.found)
         self._write_plan(plan)
+        if self.records_start:
+            self._store_record({})
         try:
             self._change(plan)
         except StepError as error:
@@ -289,10 +296,54 @@ class Change(ABC, Generic[Options, Outputs, Found]):
         if has_description and os.environ.get("TIPHYS_WORKFLOW"):
             write_output(PLAN, self._describe_plan(plan, "")[:_MAX_PLAN])
 
+    @contextmanager
+    def _naming_earlier_attempt(self) -> Iterator[None]:
+        """Correct a refusal's claim that nothing was changed, if only this attempt has changed nothing."""
+        try:
+            yield
+        except Refused as error:
+            if self._earlier_change:
+                error.args = (str(error).replace(Refused.UNCHANGED, f"{self._earlier_change} {_REFUSED_AGAIN} ", 1),)
+            raise
+
+    @property
+    def _has_record(self) -> bool:
+        """Whether the run uses `past_runs`. A custom workflow does not, because it may make the same change twice."""
+        name = self.declaration.name
+        is_own_run = name in declarations() and os.environ.get(RUNBOOK) == name
+        return is_own_run and (self.declaration.cluster_lock or self.records_start) and not self.dry_run
+
+    def _load_record(self) -> None:
+        """Find an attempt that made the change and holds no lock, but whose result never reached Argo.
+
+        A released lock is restored, so that the run resumes and does not switch or restart again. A runbook with a
+        rollback is not resumed, because it could revert the completed change. Its plan finds the requested state.
+        """
+        if not self._has_record:
+            return
+        resource = self.kube.cluster(self.cluster)
+        if (record := past_runs.find(self.kube, resource, self._run_name)) is None:
+            return
+        verb = "began" if self.records_start else "completed"
+        self._earlier_change = f"An earlier attempt of this run {verb} the change at {record.at}."
+        if record.state and cluster_lock.read(resource) is None:
+            acquire_lock(self.kube, self.cluster, ClusterLock(self.workflow, record.operation, record.at, record.state))
+
+    def _store_record(self, state: dict[str, Any]) -> None:
+        if not self._has_record:
+            return
+        record = past_runs.PastRun(workflow=self._run_name, operation=self.declaration.name, state=state)
+        try:
+            past_runs.add(self.kube, self.cluster, record)
+        except StepError as error:  # The record is needed only if this pod is lost, so the change goes on.
+            log("history-unavailable", cluster=self.cluster, why=str(error))
+
     def _load_earlier_attempts(self) -> None:
         """Read what earlier attempts did, and wait for a switch that one of them has left running."""
         if not self.interrupted:
             return
+        began = f"An earlier attempt of this run began the change at {self.interrupted.since}."
+        self._earlier_change = self._earlier_change or began
         if self.declaration.name != "repair-cluster":
             make_way_for_repair(self.kube, self.cluster)
         with self._history_store.updating() as history:
@@ -320,6 +371,8 @@ class Change(ABC, Generic[Options, Outputs, Found]):
         if self.interrupted:
             return ""
         if plan.nothing_to_do:
+            if self._earlier_change:
+                return f"{self._earlier_change} This attempt found nothing more to do:\n{plan.nothing_to_do}"
             return plan.nothing_to_do
         if self.always_asks:
             require_approval(self.options.namespace)
@@ -355,7 +408,8 @@ class Change(ABC, Generic[Options, Outputs, Found]):
 
     def describe_refusal(self, plan: Plan[Found]) -> str:
         """Format the refusals of a plan for a terminal."""
-        return "\n".join([DRY_RUN_REFUSED if self.dry_run else REFUSED, *numbered(plan.refusals)])
+        refused = f"{self._earlier_change} {_REFUSED_AGAIN}" if self._earlier_change else REFUSED
+        return "\n".join([DRY_RUN_REFUSED if self.dry_run else refused, *numbered(plan.refusals)])
 
     def _describe_plan(self, plan: Plan[Found], heading: str) -> str:
         """Format a plan for a terminal. `heading` is the sentence that says that nothing was changed, if any."""
@@ -525,6 +579,7 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             self.held = held
             yield
             held.keep()
+        self._store_record({} if self.declaration.rollback else held.lock.previous_state)
         try:
             retry_temporary(lambda: cluster_lock.release(self.kube, self.cluster, workflow), RELEASE_SECONDS)
         except StepError as error:

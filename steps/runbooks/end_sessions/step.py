@@ -102,6 +102,7 @@ class _Found:
 
 class _EndSessions(Change[SessionOptions, EndSessionsOutputs, _Found]):
     declaration = RUNBOOK
+    records_start = True
 
     def __init__(self, options: SessionOptions) -> None:
         super().__init__(options)

@@ -75,6 +75,7 @@ class _Found:
 
 class _PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs, _Found]):
     declaration = RUNBOOK
+    records_start = True
 
     def __init__(self, options: PurgeBinlogsOptions) -> None:
         super().__init__(options)

@@ -12,7 +12,7 @@ from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model import options as shared
 from steps.cluster.model.policy import approved_plan, protection
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.core.declare import MUTEXES, option_field, parameter, step
+from steps.core.declare import MUTEXES, RUNBOOK, option_field, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.outputs import PLAN, UNCHANGED
 from steps.core.polling import use_clock
@@ -119,6 +119,56 @@ def test_change_is_applied_and_a_repetition_has_nothing_to_do(kube, run):
     version = kube.cluster("demo").resource_version
     assert run().outputs == {"summary": "The cluster is blue.", "next": "[]"}
     assert kube.cluster("demo").resource_version == version
+
+
+@pytest.fixture
+def built_in(kube, monkeypatch):
+    """Return a function that gives the runbook the declaration of a built-in one."""
+    workflow(kube, RUN)
+
+    def declare(name, **fields):
+        monkeypatch.setattr(Paint, "declaration", Declaration(name=name, **fields))
+        monkeypatch.setenv(RUNBOOK, name)
+
+    return declare
+
+
+def test_completed_change_is_not_repeated_by_a_second_pod(kube, run, built_in, monkeypatch):
+    def plan_to_swap(change):
+        first = change.interrupted.previous_state["color"] if change.interrupted else color_of(kube)
+        return Plan(found="blue" if first == "red" else "red", state={"color": first})
+
+    built_in("switch-primary", cluster_lock=True)
+    monkeypatch.setattr(Paint, "plan", plan_to_swap)
+    assert (run().exit_code, run().exit_code) == (0, 0)
+    assert (color_of(kube), holders(kube)) == ("blue", [])
+    kube.delete("workflows", RUN)
+    workflow(kube, RUN)
+    assert run().exit_code == 0
+    assert color_of(kube) == "red", "a new run with the same name makes its own change"
+
+
+def test_second_pod_names_the_completed_change_and_cannot_roll_it_back(kube, run, built_in):
+    built_in("set-config", cluster_lock=True, rollback=Paint.declaration.rollback)
+    run()
+    FAILURES["verify"] = StepError("The paint ran out.")
+    assert run().outputs["summary"].startswith("An earlier attempt of this run completed the change at")
+    assert color_of(kube) == "blue"
+
+
+def test_second_pod_of_a_change_without_a_lock_names_the_first(run, built_in, monkeypatch):
+    built_in("end-sessions")
+    monkeypatch.setattr(Paint, "records_start", True)
+    run()
+    assert run().outputs["summary"].startswith("An earlier attempt of this run began the change at")
+
+
+def test_refused_retry_does_not_say_that_nothing_was_changed(run, monkeypatch):
+    FAILURES["apply"] = Temporary("The API server is down.")
+    run()
+    monkeypatch.setattr(Paint, "plan", lambda _: Plan(refusals=["the paint is wet"]))
+    error = run().stderr
+    assert "began the change at" in error and "the paint is wet" in error and "nothing was changed" not in error
 
 
 def test_sigterm_is_not_caught_for_a_change_that_does_not_poll_for_it(run, monkeypatch):
