@@ -24,7 +24,7 @@ from steps.core.termination import stop_on_sigterm
 from steps.core.text import wrapped
 from steps.drills.application import application_of
 from steps.drills.faults.drain.fault import DrainNode
-from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
+from steps.drills.faults.drain.inventory import DrainOptions, inspect_node, require_measuring_node
 from steps.drills.faults.drain.plan import plan, scope
 from steps.drills.faults.drain.spread import separate_members
 from steps.drills.faults.switchover import session_warnings
@@ -91,7 +91,10 @@ def drain_measure(options: DrainMeasureOptions) -> MeasureOutputs:
         facts, context = read_facts(kube, options.cluster, options.workflow)
         inventory = inspect_node(kube, options.cluster, facts.topology, requested)
         approved_plan.require_covered(scope(inventory))
-        measurement = run_drill(options, facts, context, DrainNode(inventory, requested), stop_reason)
+        fault = DrainNode(inventory, requested)
+        measurement = run_drill(options, facts, context, fault, stop_reason)
+    if fault.node_was_removed:
+        measurement.event += " and then removed"
     for name in ("survivor", "allow_outage"):
         measurement.parameters.pop(name, None)
     measurement.parameters |= {
@@ -134,6 +137,7 @@ def drain_preflight(options: DrainPreflightOptions) -> DrainPreflightOutputs:
     inventory = inspect_node(kube, options.cluster, facts.topology, requested)
     fault = DrainNode(inventory, requested)
     require_safe(facts, fault)
+    require_measuring_node(kube, inventory.node)
     fault.preferred_primary(context, facts.topology)  # Refuses a switchover if only unsound members could take over.
     resource = with_declared(kube, kube.cluster(options.cluster))
     findings = judge_backups(backup_status(resource, read_backups([resource])))

@@ -52,6 +52,7 @@ from steps.orchestration.schedules.overlap import earlier_run
 from steps.orchestration.schedules.start import BACKUP, select_clusters
 from steps.orchestration.stuck.hung import hung_steps
 from steps.orchestration.stuck.lost import remove_lost_steps, run_of_step
+from steps.orchestration.stuck.unscheduled import unscheduled_drills
 from steps.runbooks.reap import dead_letters
 from steps.runbooks.reap.memoized_runs import is_stuck
 from steps.runbooks.reap.run_history import store_records
@@ -125,6 +126,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None], errors: Er
     with errors.collect(what="join guards that were declined"):
         _remove_declined_guards(kube, found.clusters, found.at)
     reaper.stop_orphaned_drills()
+    reaper.stop_unscheduled_drills()
     reaper.delete_stuck_runs()
     reaper.release_cordons()
     reaper.remove_policies()
@@ -220,6 +222,14 @@ class _Reaper:
         """Stop the runs whose game day or caller has ended. Each one rolls back its own changes."""
         for run in child_runs.orphans(self.found.runs):
             with self.errors.collect(run=run, what="orphaned drill of a game day"):
+                child_runs.stop(self.kube, run)
+                self.count += 1
+
+    def stop_unscheduled_drills(self) -> None:
+        with self.errors.collect(what="drills without a node"):
+            pods = self.kube.all("pods", WORKFLOW_LABEL)
+            for run, message in unscheduled_drills(self.found.runs, pods, self.found.at).items():
+                log("unscheduled-drill-stopped", run=run, why=message)
                 child_runs.stop(self.kube, run)
                 self.count += 1
 

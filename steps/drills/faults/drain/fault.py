@@ -54,6 +54,7 @@ class DrainNode(Fault):
         self._inventory, self._options = inventory, options
         self._stopped = threading.Event()
         self._evictions: list[Eviction] = []
+        self.node_was_removed = False
         # The drain removes a member only if a server pod runs on the node. A Router's node may have no server pod.
         self.removes_member = bool(inventory.servers)
         owner = "Router" if inventory.router else "primary" if inventory.is_primary else "secondary"
@@ -239,7 +240,10 @@ class DrainNode(Fault):
 
     def verify_ended(self, context: FaultContext, target: Target) -> str:
         """Verify that this drill's annotation and cordon have been removed from the node."""
-        node = context.kube.get("nodes", self._inventory.node)
+        node = context.kube.find("nodes", self._inventory.node)
+        if node is None:
+            self.node_was_removed = True
+            return f"node {self._inventory.node} was removed, for example by an autoscaler, which ended its cordon"
         note, cordoned = cordon.read(node), cordon.is_cordoned(node)
         if note is not None and self._owns(note):
             raise StepError(f"node {self._inventory.node} is still cordoned by this drill; run kubectl uncordon on it")

@@ -24,11 +24,13 @@ from steps.cluster.model.policy.declared import read_declarations
 from steps.cluster.model.resource import API_GROUP, Cluster
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import BadParameters, Refused
+from steps.core.own_pod import own_pod
 from steps.drills.faults.drain import permissions
 from steps.drills.faults.drain.eviction import Action, Decision, Policy, decide, pods_on
 from steps.drills.faults.drain.other_clusters import (
     Key,
     clusters_that_block,
+    describe_step,
     other_clusters_on_node,
     servers_of_other_clusters,
 )
@@ -45,6 +47,7 @@ RIGHTS = (
     ("list", CLUSTERS, "", API_GROUP),
 )
 """Cluster-wide permissions that a drain requires, as (verb, resource, subresource, API group)."""
+_NO_VOLUMES = Volumes({}, {})
 
 
 @dataclass(frozen=True)
@@ -100,7 +103,7 @@ class NodeInventory:
         router: Pod name of the target Router. Empty if the target is a member.
         routers_ready: Number of the cluster's Routers that are ready, on any node.
         budgets: PodDisruptionBudgets that cover the evicted pods.
-        open_nodes: The other schedulable nodes.
+        open_nodes: The other nodes that accept at least one of the evicted pods, regardless of its volumes.
         alternative_nodes: Other nodes on which each evicted pod can run, keyed by pod UID.
         unmovable_claims: Claims whose volumes no other node can access, keyed by pod UID.
         note: The cordon annotation that a drill left on the node, if any.
@@ -110,6 +113,7 @@ class NodeInventory:
         other_cluster_servers: Cluster namespace and name for each evicted server of another cluster, keyed by pod UID.
         namespace: Namespace of the drill, or "" if it is unknown.
         event_pods: The evicted pods of Argo Events, as described by :func:`describe_event_pod`.
+        steps: The run and the cluster of each evicted step, keyed by pod UID.
     """
 
     node: str
@@ -131,6 +135,7 @@ class NodeInventory:
     other_cluster_servers: Mapping[str, Key] = field(default_factory=dict)
     namespace: str = ""
     event_pods: Sequence[str] = ()
+    steps: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def to_evict(self) -> list[Decision]:
@@ -174,6 +179,7 @@ def inspect_node(kube: Kube, cluster: str, topology: Topology, options: DrainOpt
     volumes = Volumes.of(kube.everywhere("persistentvolumeclaims"), kube.everywhere("persistentvolumes"))
     other_clusters = other_clusters_on_node(evicted.values(), (kube.namespace, cluster))
     claims_by_uid = {uid: unreachable_claims(pod, other_nodes, volumes) for uid, pod in evicted.items()}
+    open_nodes = {name for pod in evicted.values() for name in schedulable_nodes(pod, other_nodes, _NO_VOLUMES)}
     return NodeInventory(
         node=node,
         member=member,
@@ -184,7 +190,7 @@ def inspect_node(kube: Kube, cluster: str, topology: Topology, options: DrainOpt
         router=name_of(router) if router else "",
         routers_ready=sum(map(is_ready, routers)),
         budgets=_budgets(kube, evicted),
-        open_nodes=[name_of(item) for item in other_nodes],
+        open_nodes=sorted(open_nodes),
         alternative_nodes={uid: schedulable_nodes(pod, other_nodes, volumes) for uid, pod in evicted.items()},
         unmovable_claims={uid: claims for uid, claims in claims_by_uid.items() if claims},
         note=cordon.read(node_object),
@@ -200,7 +206,27 @@ def inspect_node(kube: Kube, cluster: str, topology: Topology, options: DrainOpt
         other_cluster_servers=servers_of_other_clusters(evicted.values(), (kube.namespace, cluster)),
         namespace=kube.namespace,
         event_pods=sorted(filter(None, map(describe_event_pod, evicted.values()))),
+        steps={uid: text for uid, pod in evicted.items() if (text := describe_step(pod))},
     )
+
+
+def require_measuring_node(kube: Kube, drained: str) -> None:
+    """Raise Refused if the measuring pod can run on no node other than `drained`.
+
+    That pod has the tolerations and the node selector of the calling step's pod, but an affinity of its own.
+    """
+    if (own := own_pod()) is None:
+        return
+    pod = kube.get("pods", own.name)
+    pod["spec"].pop("affinity", None)
+    others = [node for node in kube.all("nodes") if name_of(node) != drained and is_schedulable(node)]
+    if not schedulable_nodes(pod, others, _NO_VOLUMES):
+        reason = (
+            f"the pod that measures the drain needs a node other than {drained}, but each is cordoned, is not ready, "
+            "has a taint that steps do not tolerate, or does not match their node selector: add or uncordon a node, "
+            "give the steps a toleration, or drain another node"
+        )
+        raise Refused.because([reason])
 
 
 def describe_event_pod(pod: Object) -> str:

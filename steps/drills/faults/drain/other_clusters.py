@@ -12,6 +12,7 @@ from datetime import datetime
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import last_change, name_of, why_not_ready
+from steps.clients.kube.workflows import WORKFLOW_LABEL
 from steps.cluster.locks.cluster_lock import read
 from steps.cluster.model.client import CLUSTER_LABEL
 from steps.cluster.model.labels import DRILLS_LABEL, ENVIRONMENT_LABEL
@@ -23,10 +24,12 @@ from steps.drills.faults.drain.eviction import REJOIN_SECONDS
 
 Key = tuple[str, str]
 """Namespace and name of an InnoDBCluster."""
+_SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
+_CLUSTER_OPTION = "--cluster="
 
 
 def other_clusters_on_node(pods: Iterable[Object], own: Key) -> dict[Key, list[str]]:
-    """Group the server and Router pods in `pods` by InnoDBCluster. Omit `own`, the cluster that the drill targets."""
+    """Group the servers, Routers and steps in `pods` by InnoDBCluster. Omit `own`, the drill's target."""
     pods_by_cluster: dict[Key, list[str]] = {}
     for pod in pods:
         if (key := _cluster_of(pod)) is not None and key != own:
@@ -42,8 +45,25 @@ def servers_of_other_clusters(pods: Iterable[Object], own: Key) -> dict[str, Key
 
 
 def _cluster_of(pod: Object) -> Key | None:
-    name = Meta(pod).labels.get(CLUSTER_LABEL)
+    meta = Meta(pod)
+    is_evictable = meta.annotations.get(_SAFE_TO_EVICT) == "true"
+    name = meta.labels.get(CLUSTER_LABEL) or ("" if is_evictable else _cluster_of_step(pod))
     return (str(pod["metadata"].get("namespace") or ""), str(name)) if name else None
+
+
+def _cluster_of_step(pod: Object) -> str:
+    """Return the cluster on which a step of Tiphys works, or "". A drill may not read other namespaces' Workflows."""
+    labels = Meta(pod).labels
+    if WORKFLOW_LABEL not in labels or labels.get("app.kubernetes.io/part-of") != "tiphys":
+        return ""
+    arguments = [each for container in pod["spec"]["containers"] for each in container.get("args") or []]
+    return next((each.removeprefix(_CLUSTER_OPTION) for each in arguments if each.startswith(_CLUSTER_OPTION)), "")
+
+
+def describe_step(pod: Object) -> str:
+    """Return the run and the cluster to which a step belongs, or an empty string for any other pod."""
+    cluster = _cluster_of_step(pod)
+    return f"a step of run {Meta(pod).labels[WORKFLOW_LABEL]} on cluster {cluster}" if cluster else ""
 
 
 def recently_restarted(servers: Iterable[Object], now: datetime) -> str:

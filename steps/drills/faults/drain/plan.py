@@ -139,6 +139,8 @@ def _time_limit_source(options: DrainOptions, decisions: Sequence[Decision]) -> 
 def _describe_eviction(inventory: NodeInventory, decision: Decision) -> str:
     """Describe a pod's eviction, and whether the pod can be rescheduled on another node."""
     parts = [f"grace period {decision.seconds} s"]
+    if step := inventory.steps.get(decision.uid):
+        parts.insert(0, step)
     if decision.why:
         parts.append(decision.why)
     budgets = [budget for budget in inventory.budgets if decision.uid in budget.pods]

@@ -18,11 +18,13 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.client import Kube
 from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.outputs import UNCHANGED
+from steps.core.own_pod import VARIABLES
 from steps.drills.faults.drain.fault import DrainNode, uncordon_all
-from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
-from steps.drills.faults.drain.plan import scope
+from steps.drills.faults.drain.inventory import DrainOptions, inspect_node, require_measuring_node
+from steps.drills.faults.drain.plan import plan, scope
 from steps.drills.faults.evidence import Target
 from steps.drills.faults.fault import FaultContext
 from steps.drills.guards import refusals
@@ -30,7 +32,9 @@ from steps.runbooks.failover_drill import step as failover
 from steps.runbooks.node_drain_drill import step
 from steps.runbooks.reap.step import reap
 from tests.help import PROJECT
+from tests.help.backups.scratch import workflow as create_workflow
 from tests.help.cluster.approval import approve
+from tests.help.cluster.step_pods import pod_on
 from tests.help.drills.facts import facts, topology
 from tests.help.drills.journal import make_book
 from tests.help.drills.story import measurement
@@ -268,6 +272,49 @@ def test_volume_bound_to_the_node_is_reported_as_unmovable(kube: Kube) -> None:
     assert inventory.alternative_nodes[uids["with-local"]] == [] and inventory.alternative_nodes[
         uids["with-anywhere"]
     ] == ["node-2"]
+
+
+@pytest.mark.parametrize("is_evictable", [False, True])
+def test_step_of_another_cluster_blocks_the_drain_unless_it_is_evictable(kube, is_evictable):
+    kube.create("innodbclusters", new_cluster("bank", ClusterRequest(1, 1)))
+    kube.patch_cluster("bank", {"metadata": {"labels": {"tiphys.dev/environment": "production"}}})
+    create_workflow(kube, "backup-1")
+    pod = pod_on("node-1", "dump", {}, kube.get("workflows", "backup-1"))
+    pod["metadata"]["annotations"] = {"cluster-autoscaler.kubernetes.io/safe-to-evict": str(is_evictable).lower()}
+    pod["metadata"]["ownerReferences"][0]["controller"] = True
+    pod["spec"]["containers"][0]["args"] = ["--cluster=bank", "--namespace=tiphys"]
+    kube.create("pods", pod)
+    inventory = inspect_node(kube, "demo", topology(), OPTIONS)
+    reasons = refusals(facts(), DrainNode(inventory, OPTIONS))
+    assert any("evict dump of cluster tiphys/bank" in each for each in reasons) != is_evictable
+    text = plan(facts(), inventory, OPTIONS, 60, hands_over=False, dry_run=True, backups=[])
+    assert "tiphys/dump: a step of run backup-1 on cluster bank" in text
+
+
+def test_removed_node_proves_that_the_cordon_has_ended(kube):
+    fault = DrainNode(inspect_node(kube, "demo", topology(), OPTIONS), OPTIONS)
+    context = FaultContext(kube, "demo", Credentials("root", "unused"))
+    kube.delete("nodes", "node-1")
+    fault.stop(context, target(fault))
+    assert "node-1 was removed" in fault.verify_ended(context, target(fault))
+
+
+def test_measuring_pod_needs_another_node_whose_taints_it_tolerates(kube, monkeypatch):
+    kube.patch(
+        "nodes", "node-2", {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}, subresource="status"
+    )
+    kube.patch("nodes", "node-2", {"spec": {"taints": [{"key": "databases", "effect": "NoSchedule"}]}})
+    assert inspect_node(kube, "demo", topology(), OPTIONS).open_nodes == []
+    for name, tolerations in (("plain", []), ("tolerant", [{"key": "databases", "operator": "Exists"}])):
+        pod = pod_on("node-1", name, {})
+        pod["spec"]["tolerations"] = tolerations
+        kube.create("pods", pod)
+    for variable in VARIABLES.values():
+        monkeypatch.setenv(variable, "plain")
+    with pytest.raises(Refused, match="needs a node other than node-1"):
+        require_measuring_node(kube, "node-1")
+    monkeypatch.setenv(VARIABLES["name"], "tolerant")
+    require_measuring_node(kube, "node-1")
 
 
 def test_interrupted_drain_stops_evicting_and_uncordons(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
