@@ -26,6 +26,7 @@ resources:
   - roles.yaml
   - service-accounts.yaml
   - settings.yaml
+  - slots.yaml
   - viewer.yaml
   - eventsources/calendar.yaml
   - eventsources/runbooks.yaml

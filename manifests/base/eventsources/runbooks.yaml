@@ -65,6 +65,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /deploy-cluster
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "cpu", "memory", "profile", "routers", "servers", "storage", "storage-class", "timeout-seconds", "version"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -73,6 +75,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /failover-drill
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "fault", "hold-seconds", "keep-ledger", "max-app-downtime-seconds", "max-lost-writes", "max-write-downtime-seconds", "readers", "settle-seconds", "steady-seconds", "survivor", "timeout-seconds", "write-interval-ms", "writers"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -81,6 +85,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /game-day
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "drill-limit-minutes", "drills", "fail-on-regression", "min-score", "on-failure", "regression-floor-seconds", "regression-percent", "steady-limit-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -97,6 +103,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /load-sample-data
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "parallel", "rows", "schema", "seed"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -105,6 +113,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /node-drain-drill
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "eviction-seconds", "hold-seconds", "keep-ledger", "max-app-downtime-seconds", "max-lost-writes", "max-write-downtime-seconds", "readers", "settle-seconds", "spread-members", "steady-seconds", "switchover-first", "timeout-seconds", "write-interval-ms", "writers"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -113,6 +123,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /prune-backups
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -121,6 +133,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /recover-table
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["backup", "before-gtid", "cluster", "skip-gtid", "tables", "until", "until-gtid"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -129,6 +143,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /restore
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["accept-missing", "backup", "before-gtid", "clone", "cluster", "cpu", "create", "from-cluster", "invisible-key", "keep-events-disabled", "memory", "parallel", "profile", "routers", "schemas", "servers", "skip-gtid", "storage", "storage-class", "tables", "timeout-seconds", "until", "until-gtid", "version"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -137,6 +153,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /rolling-restart
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "measure", "member-timeout-seconds", "method", "since"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -145,6 +163,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /scale-cluster
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "delete-claims", "routers", "servers", "timeout-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -153,6 +173,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /set-config
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "member-timeout-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -161,6 +183,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /set-topology
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "lifetime", "mode", "primary", "timeout-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -169,6 +193,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /switch-primary
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "max-pause-seconds", "measure", "off-node", "timeout-seconds", "to", "transaction-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -177,6 +203,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /upgrade-cluster
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "make-backup", "measure", "member-timeout-seconds", "version"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -185,6 +213,8 @@ spec:
         name: tiphys-webhook
         key: token
       endpoint: /verify-backup
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["backup", "cluster", "compare", "compare-server", "max-age", "max-rto", "mode", "parallel", "queries", "query-seconds", "rate-limit", "servers", "timeout-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"

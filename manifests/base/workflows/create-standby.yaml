@@ -441,7 +441,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -796,7 +796,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -1062,7 +1062,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       serviceAccountName: tiphys-clones
@@ -1329,7 +1329,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -1537,7 +1537,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -1962,7 +1962,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -2468,7 +2468,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -2574,10 +2574,11 @@ spec:
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
       timeout: "1m"
     - name: approval-form
       inputs:
@@ -2882,10 +2883,11 @@ spec:
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
       serviceAccountName: tiphys-notify
       timeout: "120s"
     - metadata:
@@ -3181,7 +3183,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       securityContext:

@@ -275,7 +275,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "5m"
@@ -503,7 +503,7 @@ spec:
           duration: "2s"
           factor: "1"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "20"
         retryPolicy: Always
       timeout: "87600h"
@@ -771,7 +771,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "10m"
@@ -845,7 +845,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "15m"
@@ -1064,7 +1064,7 @@ spec:
               default: ''
               path: /tmp/outputs/made
           - name: verdict
-            description: 'Verdict in the run''s report: PASS, FAIL, INVALID or ABORTED. Empty if there is no report.'
+            description: 'Verdict: PASS, FAIL, INVALID or ABORTED. Empty if the drill ended without one.'
             globalName: verdict
             valueFrom:
               default: ''
@@ -1074,7 +1074,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "10m"
@@ -1167,10 +1167,11 @@ spec:
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
       timeout: "1m"
     - name: approval-form
       inputs:
@@ -1451,10 +1452,11 @@ spec:
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
       serviceAccountName: tiphys-notify
       timeout: "120s"
     - metadata:
@@ -1604,7 +1606,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       securityContext:

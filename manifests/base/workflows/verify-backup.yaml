@@ -452,7 +452,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "10m"
@@ -652,7 +652,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -748,7 +748,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -980,7 +980,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -1202,7 +1202,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -1424,7 +1424,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -1680,7 +1680,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "10m"
@@ -1930,7 +1930,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "10m"
@@ -2001,7 +2001,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "10m"
@@ -2122,8 +2122,8 @@ spec:
       synchronization:
         semaphores:
           - configMapKeyRef:
-              name: tiphys-settings
-              key: max-concurrent-runs
+              name: tiphys-slots
+              key: max-concurrent-verifications
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -2196,10 +2196,11 @@ spec:
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
       serviceAccountName: tiphys-notify
       timeout: "120s"
     - metadata:
@@ -2357,7 +2358,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       securityContext:

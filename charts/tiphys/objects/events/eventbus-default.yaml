@@ -69,4 +69,6 @@ spec:
     streamConfig: |
       replicas: 1
       maxBytes: 134217728
+      maxMsgs: 50000
+      maxAge: 168h
     version: latest

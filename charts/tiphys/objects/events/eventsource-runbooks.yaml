@@ -66,6 +66,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /deploy-cluster
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "cpu", "memory", "profile", "routers", "servers", "storage", "storage-class", "timeout-seconds", "version"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -74,6 +76,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /failover-drill
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "fault", "hold-seconds", "keep-ledger", "max-app-downtime-seconds", "max-lost-writes", "max-write-downtime-seconds", "readers", "settle-seconds", "steady-seconds", "survivor", "timeout-seconds", "write-interval-ms", "writers"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -82,6 +86,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /game-day
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "drill-limit-minutes", "drills", "fail-on-regression", "min-score", "on-failure", "regression-floor-seconds", "regression-percent", "steady-limit-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -98,6 +104,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /load-sample-data
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "parallel", "rows", "schema", "seed"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -106,6 +114,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /node-drain-drill
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "eviction-seconds", "hold-seconds", "keep-ledger", "max-app-downtime-seconds", "max-lost-writes", "max-write-downtime-seconds", "readers", "settle-seconds", "spread-members", "steady-seconds", "switchover-first", "timeout-seconds", "write-interval-ms", "writers"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -114,6 +124,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /prune-backups
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -122,6 +134,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /recover-table
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["backup", "before-gtid", "cluster", "skip-gtid", "tables", "until", "until-gtid"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -130,6 +144,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /restore
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["accept-missing", "backup", "before-gtid", "clone", "cluster", "cpu", "create", "from-cluster", "invisible-key", "keep-events-disabled", "memory", "parallel", "profile", "routers", "schemas", "servers", "skip-gtid", "storage", "storage-class", "tables", "timeout-seconds", "until", "until-gtid", "version"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -138,6 +154,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /rolling-restart
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "measure", "member-timeout-seconds", "method", "since"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -146,6 +164,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /scale-cluster
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "delete-claims", "routers", "servers", "timeout-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -154,6 +174,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /set-config
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "member-timeout-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -162,6 +184,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /set-topology
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "lifetime", "mode", "primary", "timeout-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -170,6 +194,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /switch-primary
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "max-pause-seconds", "measure", "off-node", "timeout-seconds", "to", "transaction-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -178,6 +204,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /upgrade-cluster
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "make-backup", "measure", "member-timeout-seconds", "version"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -186,6 +214,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /verify-backup
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["backup", "cluster", "compare", "compare-server", "max-age", "max-rto", "mode", "parallel", "queries", "query-seconds", "rate-limit", "servers", "timeout-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"

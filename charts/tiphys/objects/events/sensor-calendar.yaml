@@ -14,11 +14,13 @@ spec:
       eventSourceName: calendar
       transform:
         script: |
+          local LIFETIME_SECONDS = 3600
           -- Sets `occasion` on a calendar event to its minute in UTC, such as 20261125-1000. eventTime is in Go's format:
           -- "2026-11-25 11:00:00.000241 +0100 CET m=+86.4". If it cannot be parsed, `occasion` stays unset and no run starts.
+          -- `kind` is set only if the event is at most LIFETIME_SECONDS old, which calendar.py defines before this script.
           local time = type(event.eventTime) == "string" and event.eventTime or ""
-          local y, m, d, hour, minute, sign, off_hour, off_minute =
-            time:match("^(%d%d%d%d)%-(%d%d)%-(%d%d) (%d%d):(%d%d):%d%d[.%d]* ([+-])(%d%d)(%d%d)")
+          local y, m, d, hour, minute, second, sign, off_hour, off_minute =
+            time:match("^(%d%d%d%d)%-(%d%d)%-(%d%d) (%d%d):(%d%d):(%d%d)[.%d]* ([+-])(%d%d)(%d%d)")
           if y then
             -- Convert to days since 1 March of year 0 and back. Years start in March, so that the leap day comes last.
             local year, month = tonumber(y), tonumber(m) - 3
@@ -28,6 +30,10 @@ spec:
             local offset = tonumber(off_hour) * 60 + tonumber(off_minute)
             if sign == "-" then offset = -offset end
             local minutes = days * 1440 + tonumber(hour) * 60 + tonumber(minute) - offset
+            local days_before_1970 = 719468
+            local age = os.time() - (minutes - days_before_1970 * 1440) * 60 - tonumber(second)
+            event.expired = tostring(age > LIFETIME_SECONDS)
+            if age <= LIFETIME_SECONDS then event.kind = "Workflow" end
             days = math.floor(minutes / 1440)
             minutes = minutes - days * 1440
             local era = math.floor(days / 146097)
@@ -88,6 +94,10 @@ spec:
                 src:
                   dataKey: occasion
                   dependencyName: weekly-game-day
+              - dest: data.expired
+                src:
+                  dataKey: expired
+                  dependencyName: weekly-game-day
             source:
               resource:
                 apiVersion: v1
@@ -116,6 +126,10 @@ spec:
               operation: append
               src:
                 dataKey: occasion
+                dependencyName: weekly-game-day
+            - dest: kind
+              src:
+                dataKey: kind
                 dependencyName: weekly-game-day
           source:
             resource:

@@ -347,9 +347,9 @@ spec:
             local function check_key(keys)
             if #keys > 1 then return "the header Idempotency-Key must be sent once, not " .. #keys .. " times" end
             local key = keys[1]
-            if type(key) ~= "string" or #key > 40 or not key:find("^[a-z0-9]") or not key:find("[a-z0-9]$")
-            or key:find("[^a-z0-9%-]") then
-            return "the header Idempotency-Key must be 1 to 40 characters of a-z, 0-9 and -, and cannot start or end with -"
+            if type(key) ~= "string" or #key > 40 or not key:find("^%w") or not key:find("%w$") or key:find("[^%w_.%-]") then
+            return "the header Idempotency-Key must be 1 to 40 letters, digits, '-', '_' and '.', "
+            .. "with a letter or digit at the start and end"
             end
             end
             local function suggest(typed)
@@ -485,6 +485,7 @@ spec:
             end
             for name, value in pairs(type(event.body) == "table" and event.body or {}) do
             local form = form_of[name]
+            if value == 0 or value == 1 then value = value == 0 and "0" or "1" end
             if form and type(value) == "string" and #value <= 4096 then
             local text = value:match("[^ \t\r\n].*") or ""
             text = text:match("^.*[^ \t\r\n]") or ""
@@ -496,6 +497,7 @@ spec:
         - name: TIPHYS_EVENT
           value: |
             local name = ...
+            local dependency = name or "dispatch"
             local function call(variable, ...) return assert(loadstring(os.getenv("TIPHYS_" .. variable)))(...) end
             local runbooks, is_elsewhere = call("RULES")
             local request = event
@@ -522,7 +524,7 @@ spec:
             if not runbooks[name] then ok, why = false, request.problem or "the event type is not a runbook that events can start" end
             local keys, run = request.header["Idempotency-Key"], ""
             if keys and name ~= "" and (ok or call("FILTER", {header = request.header, body = {}}, {})) then
-            run = text(name, 60) .. "-" .. keys[1]
+            run = text(name, 60) .. "-" .. keys[1]:lower():gsub("[_.]", "-")
             end
             local body, given, defaults, parameters = type(request.body) == "table" and request.body or {}, {}, {}, {}
             for index, rule in ipairs(rules) do
@@ -540,7 +542,8 @@ spec:
             letter.defaults = "{" .. table.concat(defaults, ",") .. "}"
             local spec = {workflowTemplateRef = {name = name}, priority = rules.priority}
             if #parameters > 0 then spec.arguments = {parameters = parameters} end
-            return {ok = true, run = run, prefix = name .. "-", spec = spec, letter = letter}
+            local expiring = rules.expires and dependency or "none"
+            return {ok = true, run = run, prefix = name .. "-", spec = spec, letter = letter, expiring = expiring}
         - name: TIPHYS_RULES
           value: |
             local t = {
@@ -574,8 +577,8 @@ spec:
             {name='memory',kind='integer',least=144,default='256',spelling='number'},
             {name='fail-on',kind='enum',allowed={'critical','warning','never'},default='critical',spelling='choice'},
             {name='print-json',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
-            {name='servers',kind='integer',least=1,most=9,default='3',spelling='number'},
-            {name='routers',kind='integer',least=0,most=9,default='2',spelling='number'},
+            {name='servers',kind='integer',may_be_empty=true,least=1,most=9,default='',spelling='number'},
+            {name='routers',kind='integer',may_be_empty=true,least=0,most=9,default='',spelling='number'},
             {name='version',kind='text',may_be_empty=true,default='',spelling='version',text=t[3]},
             {name='storage',kind='text',default='5Gi',spelling='size',text=t[4]},
             {name='timeout-seconds',kind='integer',least=10,most=7200,default='600',spelling='seconds'},
@@ -631,13 +634,13 @@ spec:
             {name='invisible-key',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
             {name='accept-missing',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
             {name='keep-events-disabled',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
+            {name='servers',kind='integer',least=1,most=9,default='3',spelling='number'},
+            {name='routers',kind='integer',least=0,most=9,default='2',spelling='number'},
             {name='clone',kind='enum',allowed={'auto','always','never'},default='auto',spelling='choice'},
             {name='method',kind='enum',allowed={'pod','server'},default='pod',spelling='choice'},
             {name='since',kind='text',may_be_empty=true,default='',spelling='time',text=t[18]},
             {name='member-timeout-seconds',kind='integer',least=0,most=7200,default='0',spelling='seconds'},
             {name='measure',kind='boolean',allowed={'true','false'},default='true',spelling='boolean'},
-            {name='servers',kind='integer',may_be_empty=true,least=1,most=9,default='',spelling='number'},
-            {name='routers',kind='integer',may_be_empty=true,least=0,most=9,default='',spelling='number'},
             {name='delete-claims',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
             {name='timeout-seconds',kind='integer',least=10,most=7200,default='900',spelling='seconds'},
             {name='mode',kind='enum',required=true,allowed={'multi-primary','single-primary'},spelling='choice'},
@@ -663,21 +666,21 @@ spec:
             local own = {
             ['backup']={r[1],r[2],r[3],r[4],r[5],r[6],r[7]},
             ['check-cluster']={r[1],r[8],r[9]},
-            ['deploy-cluster']={r[1],r[10],r[11],r[12],r[13],r[14],r[15],r[16],r[17],r[18],r[19]},
-            ['failover-drill']={r[1],r[20],r[21],r[19],r[22],r[23],r[24],r[25],r[26],r[27],r[28],r[29],r[30],r[31],r[32]},
-            ['game-day']={r[1],r[33],r[19],r[34],r[35],r[36],r[37],r[38],r[39],r[40]},
+            ['deploy-cluster']={r[1],r[10],r[11],r[12],r[13],r[14],r[15],r[16],r[17],r[18],r[19],expires=true},
+            ['failover-drill']={r[1],r[20],r[21],r[19],r[22],r[23],r[24],r[25],r[26],r[27],r[28],r[29],r[30],r[31],r[32],expires=true},
+            ['game-day']={r[1],r[33],r[19],r[34],r[35],r[36],r[37],r[38],r[39],r[40],expires=true},
             ['incident-report']={r[1],r[41],r[42],r[43]},
-            ['load-sample-data']={r[1],r[44],r[45],r[46],r[47]},
-            ['node-drain-drill']={r[1],r[48],r[49],r[19],r[50],r[51],r[23],r[24],r[25],r[26],r[27],r[28],r[29],r[30],r[31],r[32]},
+            ['load-sample-data']={r[1],r[44],r[45],r[46],r[47],expires=true},
+            ['node-drain-drill']={r[1],r[48],r[49],r[19],r[50],r[51],r[23],r[24],r[25],r[26],r[27],r[28],r[29],r[30],r[31],r[32],expires=true},
             ['prune-backups']={r[1],r[52]},
-            ['recover-table']={r[1],r[53],r[54],r[55],r[56],r[57],r[58],r[19],priority=10},
-            ['restore']={r[1],r[59],r[60],r[61],r[62],r[63],r[64],r[65],r[2],r[66],r[54],r[55],r[56],r[57],r[10],r[11],r[12],r[13],r[14],r[67],r[19],r[15],r[16],r[17],r[18]},
-            ['rolling-restart']={r[1],r[68],r[69],r[70],r[71],r[19]},
-            ['scale-cluster']={r[1],r[72],r[73],r[74],r[19],r[75]},
-            ['set-config']={r[1],r[70],r[19]},
-            ['set-topology']={r[1],r[76],r[77],r[78],r[79],r[19]},
-            ['switch-primary']={r[1],r[80],r[71],r[81],r[82],r[19],r[83],r[84],priority=10},
-            ['upgrade-cluster']={r[1],r[85],r[86],r[71],r[19],r[70]},
+            ['recover-table']={r[1],r[53],r[54],r[55],r[56],r[57],r[58],r[19],priority=10,expires=true},
+            ['restore']={r[1],r[59],r[60],r[61],r[62],r[63],r[64],r[65],r[2],r[66],r[54],r[55],r[56],r[57],r[67],r[68],r[12],r[13],r[14],r[69],r[19],r[15],r[16],r[17],r[18],priority=10,expires=true},
+            ['rolling-restart']={r[1],r[70],r[71],r[72],r[73],r[19],expires=true},
+            ['scale-cluster']={r[1],r[10],r[11],r[74],r[19],r[75],expires=true},
+            ['set-config']={r[1],r[72],r[19],expires=true},
+            ['set-topology']={r[1],r[76],r[77],r[78],r[79],r[19],expires=true},
+            ['switch-primary']={r[1],r[80],r[73],r[81],r[82],r[19],r[83],r[84],priority=10,expires=true},
+            ['upgrade-cluster']={r[1],r[85],r[86],r[73],r[19],r[72],expires=true},
             ['verify-backup']={r[1],r[58],r[87],r[88],r[89],r[90],r[91],r[92],r[2],r[93],r[94],r[95],r[5]}}
             return own, function(name) return ({})[name] end
       resources:
@@ -705,6 +708,59 @@ spec:
     - atLeastOnce: true
       dlqTrigger:
         atLeastOnce: true
+        parameters:
+          - dest: k8s.parameters.18.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: deploy-cluster
+          - dest: k8s.parameters.18.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: failover-drill
+          - dest: k8s.parameters.18.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: game-day
+          - dest: k8s.parameters.18.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: load-sample-data
+          - dest: k8s.parameters.18.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: node-drain-drill
+          - dest: k8s.parameters.18.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: recover-table
+          - dest: k8s.parameters.18.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: restore
+          - dest: k8s.parameters.18.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: rolling-restart
+          - dest: k8s.parameters.18.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: scale-cluster
+          - dest: k8s.parameters.18.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: set-config
+          - dest: k8s.parameters.18.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: set-topology
+          - dest: k8s.parameters.18.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: switch-primary
+          - dest: k8s.parameters.18.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: upgrade-cluster
         retryStrategy:
           duration: "1s"
           factor: 2
@@ -805,6 +861,10 @@ spec:
                   dataKey: letter
                   dependencyName: verify-backup
                   useRawData: true
+              - dest: data.expired
+                src:
+                  contextTemplate: '{{now.After (toDate `2006-01-02T15:04:05Z07:00` .Input.time | dateModify `3600s`)}}'
+                  dependencyName: none
             source:
               resource:
                 apiVersion: v1
@@ -815,6 +875,59 @@ spec:
                     tiphys.dev/undelivered: webhook
                 data:
                   template: run
+      parameters:
+        - dest: k8s.parameters.54.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: deploy-cluster
+        - dest: k8s.parameters.54.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: failover-drill
+        - dest: k8s.parameters.54.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: game-day
+        - dest: k8s.parameters.54.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: load-sample-data
+        - dest: k8s.parameters.54.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: node-drain-drill
+        - dest: k8s.parameters.54.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: recover-table
+        - dest: k8s.parameters.54.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: restore
+        - dest: k8s.parameters.54.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: rolling-restart
+        - dest: k8s.parameters.54.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: scale-cluster
+        - dest: k8s.parameters.54.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: set-config
+        - dest: k8s.parameters.54.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: set-topology
+        - dest: k8s.parameters.54.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: switch-primary
+        - dest: k8s.parameters.54.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: upgrade-cluster
       rateLimit:
         requestsPerUnit: 5
         unit: Second
@@ -1062,6 +1175,10 @@ spec:
               src:
                 dataKey: prefix
                 dependencyName: verify-backup
+            - dest: kind
+              src:
+                contextTemplate: '{{if not (now.After (toDate `2006-01-02T15:04:05Z07:00` .Input.time | dateModify `3600s`))}}Workflow{{end}}'
+                dependencyName: none
           source:
             resource:
               apiVersion: argoproj.io/v1alpha1

@@ -21,8 +21,8 @@ data:
     {"name": "print-json", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
   deploy-cluster: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
-    {"name": "servers", "default": "3", "kind": "integer", "minimum": 1, "maximum": 9}
-    {"name": "routers", "default": "2", "kind": "integer", "minimum": 0, "maximum": 9}
+    {"name": "servers", "default": "", "kind": "integer", "minimum": 1, "maximum": 9}
+    {"name": "routers", "default": "", "kind": "integer", "minimum": 0, "maximum": 9}
     {"name": "version", "default": "", "kind": "text", "text": {"name": "a version", "alphabet": "0-9.", "max_length": 12, "first": "0-9", "last": "0-9", "form": "version", "example": "9.7.4"}}
     {"name": "storage", "default": "5Gi", "kind": "text", "text": {"name": "a size", "alphabet": "0-9A-Za-z.", "max_length": 16, "first": "1-9", "last": "0-9A-Za-z", "form": "size", "example": "5Gi"}}
     {"name": "timeout-seconds", "default": "600", "kind": "integer", "minimum": 10, "maximum": 7200}

@@ -26,12 +26,27 @@ rules:
     verbs:
       - list
   - apiGroups:
+      - apps
+    resources:
+      - statefulsets
+      - deployments
+    verbs:
+      - get
+  - apiGroups:
       - argoproj.io
     resources:
       - cronworkflows
       - sensors
     verbs:
       - list
+  - apiGroups:
+      - argoproj.io
+    resourceNames:
+      - calendar
+    resources:
+      - eventsources
+    verbs:
+      - get
   - apiGroups:
       - argoproj.io
     resourceNames:

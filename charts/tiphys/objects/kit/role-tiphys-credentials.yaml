@@ -31,6 +31,12 @@ rules:
   - apiGroups:
       - ''
     resources:
+      - persistentvolumeclaims
+    verbs:
+      - list
+  - apiGroups:
+      - ''
+    resources:
       - pods/eviction
     verbs:
       - create

@@ -42,6 +42,13 @@ rules:
     verbs:
       - get
   - apiGroups:
+      - apps
+    resources:
+      - statefulsets
+      - deployments
+    verbs:
+      - get
+  - apiGroups:
       - ''
     resourceNames:
       - tiphys-clusters

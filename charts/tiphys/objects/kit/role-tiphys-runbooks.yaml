@@ -78,6 +78,25 @@ rules:
     verbs:
       - get
   - apiGroups:
+      - apps
+    resources:
+      - statefulsets
+      - deployments
+    verbs:
+      - get
+  - apiGroups:
+      - policy
+    resources:
+      - poddisruptionbudgets
+    verbs:
+      - get
+  - apiGroups:
+      - rbac.authorization.k8s.io
+    resources:
+      - rolebindings
+    verbs:
+      - get
+  - apiGroups:
       - ''
     resources:
       - events
@@ -133,6 +152,14 @@ rules:
       - compare-members
     resources:
       - workflowtemplates
+    verbs:
+      - get
+  - apiGroups:
+      - argoproj.io
+    resourceNames:
+      - calendar
+    resources:
+      - eventsources
     verbs:
       - get
   - apiGroups:

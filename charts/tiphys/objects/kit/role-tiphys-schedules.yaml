@@ -47,6 +47,12 @@ rules:
       - delete
   - apiGroups:
       - argoproj.io
+    resources:
+      - cronworkflows
+    verbs:
+      - get
+  - apiGroups:
+      - argoproj.io
     resourceNames:
       - schedule-binlogs
     resources:

@@ -72,6 +72,24 @@ rules:
   - apiGroups:
       - ''
     resources:
+      - serviceaccounts
+    verbs:
+      - get
+  - apiGroups:
+      - policy
+    resources:
+      - poddisruptionbudgets
+    verbs:
+      - get
+  - apiGroups:
+      - rbac.authorization.k8s.io
+    resources:
+      - rolebindings
+    verbs:
+      - get
+  - apiGroups:
+      - ''
+    resources:
       - pods
     verbs:
       - get

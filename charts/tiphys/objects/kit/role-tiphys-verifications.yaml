@@ -81,6 +81,31 @@ rules:
   - apiGroups:
       - ''
     resources:
+      - services
+    verbs:
+      - get
+  - apiGroups:
+      - apps
+    resources:
+      - statefulsets
+      - deployments
+    verbs:
+      - get
+  - apiGroups:
+      - policy
+    resources:
+      - poddisruptionbudgets
+    verbs:
+      - get
+  - apiGroups:
+      - rbac.authorization.k8s.io
+    resources:
+      - rolebindings
+    verbs:
+      - get
+  - apiGroups:
+      - ''
+    resources:
       - configmaps
     verbs:
       - get

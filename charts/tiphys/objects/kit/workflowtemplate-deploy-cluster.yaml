@@ -11,7 +11,8 @@ metadata:
       For production, set `memory` or `profile=production`. The buffer pool, the redo log and the caches are then derived
       from the memory. `dry-run` shows the InnoDBCluster without creating it.
 
-      You can run it again at any time. It never removes servers or Routers; use *Scale cluster* for that.
+      You can run it again at any time. Omitted counts keep the cluster's size. It never removes servers or Routers; use
+      *Scale cluster* for that.
 
       If volumes of an earlier cluster with this name exist, their data is reused. If one volume has transactions that the
       others lack, those are copied first. If several volumes have such transactions, nothing starts until you choose one.
@@ -29,11 +30,11 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: servers
-        description: Number of MySQL servers. An odd number is recommended.
-        value: "3"
+        description: Number of MySQL servers. An odd number is recommended. If empty, an existing cluster keeps its number, and a new one gets 3.
+        value: ''
       - name: routers
-        description: Number of MySQL Routers, which clients connect to.
-        value: "2"
+        description: Number of MySQL Routers, which clients connect to. If empty, an existing cluster keeps its number, and a new one gets 2.
+        value: ''
       - name: version
         description: MySQL version. If empty, the operator uses the newest version that it supports. A deleted cluster whose volumes remain gets the version of its newest backup.
         value: ''
@@ -475,7 +476,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -568,10 +569,11 @@ spec:
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
       timeout: "1m"
     - name: approval-form
       inputs:
@@ -1014,10 +1016,11 @@ spec:
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
       serviceAccountName: tiphys-notify
       timeout: "120s"
     - metadata:
@@ -1102,9 +1105,9 @@ spec:
         parameters:
           - name: cluster
           - name: servers
-            value: "3"
+            value: ''
           - name: routers
-            value: "2"
+            value: ''
           - name: version
             value: ''
           - name: mycnf
@@ -1193,7 +1196,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       securityContext:

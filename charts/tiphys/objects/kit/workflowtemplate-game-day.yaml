@@ -276,7 +276,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "5m"
@@ -504,7 +504,7 @@ spec:
           duration: "2s"
           factor: "1"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "20"
         retryPolicy: Always
       timeout: "87600h"
@@ -772,7 +772,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "10m"
@@ -846,7 +846,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "15m"
@@ -1065,7 +1065,7 @@ spec:
               default: ''
               path: /tmp/outputs/made
           - name: verdict
-            description: 'Verdict in the run''s report: PASS, FAIL, INVALID or ABORTED. Empty if there is no report.'
+            description: 'Verdict: PASS, FAIL, INVALID or ABORTED. Empty if the drill ended without one.'
             globalName: verdict
             valueFrom:
               default: ''
@@ -1075,7 +1075,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "10m"
@@ -1168,10 +1168,11 @@ spec:
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
       timeout: "1m"
     - name: approval-form
       inputs:
@@ -1452,10 +1453,11 @@ spec:
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
       serviceAccountName: tiphys-notify
       timeout: "120s"
     - metadata:
@@ -1605,7 +1607,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       securityContext:

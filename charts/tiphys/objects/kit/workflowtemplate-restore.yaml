@@ -581,7 +581,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -847,7 +847,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       serviceAccountName: tiphys-clones
@@ -1114,7 +1114,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -1322,7 +1322,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -1747,7 +1747,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
@@ -1913,10 +1913,11 @@ spec:
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
       timeout: "1m"
     - name: approval-form
       inputs:
@@ -2446,10 +2447,8 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: create-and-restore-create-and-restore-run-wait-for-repairs-lock
         - - name: create-and-restore
-            template: create-and-restore-create-and-restore-run-slot
+            template: create-and-restore-create-and-restore-run-lock
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
@@ -2468,42 +2467,6 @@ spec:
       steps:
         - - name: create-and-restore
             template: create-and-restore-steps
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: create-and-restore-create-and-restore-run-slot
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.create-and-restore.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: create-and-restore
-            template: create-and-restore-create-and-restore-run-lock
-      synchronization:
-        semaphores:
-          - configMapKeyRef:
-              name: tiphys-settings
-              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: wait-for-repairs
-      suspend:
-        duration: "0"
-    - name: create-and-restore-create-and-restore-run-wait-for-repairs-lock
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
@@ -2545,8 +2508,6 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: restore-gate-1-restore-run-wait-for-repairs-lock
         - - name: restore
             arguments:
               parameters:
@@ -2596,7 +2557,7 @@ spec:
                   value: '{{inputs.parameters.chosen}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: restore-gate-1-restore-run-slot
+            template: restore-gate-1-restore-run-lock
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
@@ -2691,112 +2652,6 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: restore-gate-1-restore-run-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: until
-          - name: until-gtid
-          - name: before-gtid
-          - name: skip-gtid
-          - name: from-bucket
-          - name: from-namespace
-          - name: backup
-          - name: from-cluster
-          - name: schemas
-          - name: tables
-          - name: invisible-key
-          - name: accept-missing
-          - name: keep-events-disabled
-          - name: like
-          - name: abandon
-          - name: dry-run
-          - name: create
-          - name: replace
-          - name: parallel
-          - name: grow-to
-          - name: chosen
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.restore.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: restore
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: until
-                  value: '{{inputs.parameters.until}}'
-                - name: until-gtid
-                  value: '{{inputs.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{inputs.parameters.skip-gtid}}'
-                - name: from-bucket
-                  value: '{{inputs.parameters.from-bucket}}'
-                - name: from-namespace
-                  value: '{{inputs.parameters.from-namespace}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: keep-events-disabled
-                  value: '{{inputs.parameters.keep-events-disabled}}'
-                - name: like
-                  value: '{{inputs.parameters.like}}'
-                - name: abandon
-                  value: '{{inputs.parameters.abandon}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: create
-                  value: '{{inputs.parameters.create}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
-                - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
-                - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: restore-gate-1-restore-run-lock
-      synchronization:
-        semaphores:
-          - configMapKeyRef:
-              name: tiphys-settings
-              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: restore-gate-1-restore-run-wait-for-repairs-lock
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - name: tiphys-notify-hook
       retryStrategy:
         backoff:
@@ -2882,10 +2737,11 @@ spec:
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
       serviceAccountName: tiphys-notify
       timeout: "120s"
     - metadata:
@@ -3209,7 +3065,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       securityContext:

@@ -371,7 +371,7 @@ spec:
         backoff:
           duration: "10s"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) == 75
+        expression: (asInt(lastRetry.exitCode) == 75) || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "1"
         retryPolicy: Always
       timeout: "87600h"
@@ -460,10 +460,11 @@ spec:
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
       serviceAccountName: tiphys-notify
       timeout: "120s"
   volumes:

@@ -5,9 +5,10 @@ metadata:
   name: start-game-days
   annotations:
     tiphys.dev/about: |
-      Starts a `game-day` for every cluster with the label `tiphys.dev/game-day: on`, at most one a day. Its parameters come
-      from the cluster's annotation `tiphys.dev/game-day`, such as `drills=switchover,crash min-score=90`. If the cluster is
-      labelled `tiphys.dev/environment: production`, the game day then waits for an approval.
+      Starts a `game-day` for every cluster with the label `tiphys.dev/game-day: on`, once for each scheduled time. If you
+      submit it yourself, it skips the clusters that have had one today. The parameters come from the cluster's annotation
+      `tiphys.dev/game-day`, such as `drills=switchover,crash min-score=90`. If the cluster is labelled
+      `tiphys.dev/environment: production`, the game day then waits for an approval.
     workflows.argoproj.io/description: Starts a game day for every cluster that has opted in.
     workflows.argoproj.io/title: Start game days
   labels:
@@ -154,7 +155,7 @@ spec:
           duration: "2s"
           factor: "2"
           maxDuration: "87600h"
-        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
       timeout: "10m"
@@ -260,10 +261,11 @@ spec:
               path: /tmp/outputs/next
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
       serviceAccountName: tiphys-notify
       timeout: "120s"
   volumes:

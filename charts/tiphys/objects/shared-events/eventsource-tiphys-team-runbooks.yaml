@@ -67,6 +67,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /deploy-cluster
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "cpu", "memory", "profile", "routers", "servers", "storage", "storage-class", "timeout-seconds", "version"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -75,6 +77,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /failover-drill
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "fault", "hold-seconds", "keep-ledger", "max-app-downtime-seconds", "max-lost-writes", "max-write-downtime-seconds", "readers", "settle-seconds", "steady-seconds", "survivor", "timeout-seconds", "write-interval-ms", "writers"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -83,6 +87,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /game-day
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "drill-limit-minutes", "drills", "fail-on-regression", "min-score", "on-failure", "regression-floor-seconds", "regression-percent", "steady-limit-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -99,6 +105,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /load-sample-data
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "parallel", "rows", "schema", "seed"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -107,6 +115,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /node-drain-drill
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "eviction-seconds", "hold-seconds", "keep-ledger", "max-app-downtime-seconds", "max-lost-writes", "max-write-downtime-seconds", "readers", "settle-seconds", "spread-members", "steady-seconds", "switchover-first", "timeout-seconds", "write-interval-ms", "writers"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -115,6 +125,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /prune-backups
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -123,6 +135,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /recover-table
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["backup", "before-gtid", "cluster", "skip-gtid", "tables", "until", "until-gtid"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -131,6 +145,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /restore
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["accept-missing", "backup", "before-gtid", "clone", "cluster", "cpu", "create", "from-cluster", "invisible-key", "keep-events-disabled", "memory", "parallel", "profile", "routers", "schemas", "servers", "skip-gtid", "storage", "storage-class", "tables", "timeout-seconds", "until", "until-gtid", "version"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -139,6 +155,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /rolling-restart
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "measure", "member-timeout-seconds", "method", "since"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -147,6 +165,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /scale-cluster
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "delete-claims", "routers", "servers", "timeout-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -155,6 +175,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /set-config
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "member-timeout-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -163,6 +185,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /set-topology
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "lifetime", "mode", "primary", "timeout-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -171,6 +195,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /switch-primary
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "max-pause-seconds", "measure", "off-node", "timeout-seconds", "to", "transaction-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -179,6 +205,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /upgrade-cluster
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "make-backup", "measure", "member-timeout-seconds", "version"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -187,6 +215,8 @@ spec:
         name: '@WEBHOOK_SECRET@'
         key: token
       endpoint: /verify-backup
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["backup", "cluster", "compare", "compare-server", "max-age", "max-rto", "mode", "parallel", "queries", "query-seconds", "rate-limit", "servers", "timeout-seconds"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"

@@ -192,6 +192,10 @@ spec:
                 src:
                   dataKey: body
                   dependencyName: dispatch-alerts
+              - dest: data.expired
+                src:
+                  contextTemplate: '{{now.After (toDate `2006-01-02T15:04:05Z07:00` .Input.time | dateModify `3600s`)}}'
+                  dependencyName: dispatch-alerts
             source:
               resource:
                 apiVersion: v1
@@ -229,6 +233,10 @@ spec:
             - dest: metadata.name
               src:
                 dataKey: run
+                dependencyName: dispatch-alerts
+            - dest: kind
+              src:
+                contextTemplate: '{{if not (now.After (toDate `2006-01-02T15:04:05Z07:00` .Input.time | dateModify `3600s`))}}Workflow{{end}}'
                 dependencyName: dispatch-alerts
           source:
             resource:

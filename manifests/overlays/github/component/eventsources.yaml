@@ -12,6 +12,9 @@ spec:
       contentType: json
       events:
         - repository_dispatch
+      filter:
+        expression: 'type(body.client_payload) != ''map'' || all(keys(body.client_payload), body.client_payload[#] != nil || # in ["accept-missing", "backup", "before-gtid", "clone", "cluster", "compare", "compare-server", "cpu", "create", "delete-claims", "drill-limit-minutes", "drills", "eviction-seconds", "fail-on", "fail-on-regression", "fault", "from-cluster", "hold-seconds", "invisible-key", "keep-events-disabled", "keep-ledger", "lifetime", "lock-timeout", "make-backup", "max-age", "max-app-downtime-seconds", "max-lost-writes", "max-pause-seconds", "max-rto", "max-write-downtime-seconds", "measure", "member-timeout-seconds", "memory", "method", "min-score", "mode", "off-node", "on-failure", "parallel", "primary", "print-json", "profile", "queries", "query-seconds", "rate-limit", "readers", "reason", "regression-floor-seconds", "regression-percent", "routers", "rows", "schema", "schemas", "seed", "server", "servers", "settle-seconds", "since", "skip-gtid", "spread-members", "steady-limit-seconds",
+          "steady-seconds", "storage", "storage-class", "survivor", "switchover-first", "tables", "timeout-seconds", "to", "transaction-seconds", "until", "until-gtid", "version", "wait-seconds", "write-interval-ms", "writers"])'
       repositories:
         - names:
             - your-repository

@@ -1,0 +1,10 @@
+# Rendered by `tiphys render` from the source of manifests/base; do not change this file.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: tiphys-slots
+  labels:
+    app.kubernetes.io/part-of: tiphys
+  namespace: '@NAMESPACE@'
+data:
+  max-concurrent-verifications: "4"
