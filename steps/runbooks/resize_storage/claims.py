@@ -9,7 +9,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, Invalid
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.cluster.model.client import Kube
-from steps.cluster.model.operator.data_volumes import claim_ordinal, requested_size, size_request
+from steps.cluster.model.operator.data_volumes import claim_ordinal, is_claim_of, requested_size, size_request
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.core.errors import Refused
@@ -50,11 +50,16 @@ class Claim:
 
 def read_claims(kube: Kube, cluster: Cluster) -> list[Claim]:
     """Return the claims of current and former servers, except for those that are being deleted."""
-    return [
-        _claim(item, pod_name(cluster.name, ordinal), in_use=ordinal < cluster.server_count)
-        for item in kube.all("persistentvolumeclaims")
-        if (ordinal := claim_ordinal(cluster.name, name_of(item))) is not None and not is_terminating(item)
-    ]
+    claims = []
+    for item in kube.all("persistentvolumeclaims"):
+        ordinal = claim_ordinal(cluster.name, name_of(item))
+        if ordinal is None or is_terminating(item):
+            continue
+        in_use = ordinal < cluster.server_count
+        # An earlier workload with the same name can have left unused claims too.
+        if in_use or is_claim_of(item, cluster.name):
+            claims.append(_claim(item, pod_name(cluster.name, ordinal), in_use=in_use))
+    return claims
 
 
 def _claim(item: Object, pod: str, *, in_use: bool) -> Claim:

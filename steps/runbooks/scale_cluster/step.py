@@ -18,6 +18,8 @@ from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.hold import interrupted_run
 from steps.cluster.model import options as shared
 from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.operator.data_volumes import is_claim_of
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import gitops
 from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.cluster.model.unconfigured import unconfigured_annotation, unconfigured_servers
@@ -196,13 +198,13 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     def _current_size(self, snapshot: ClusterSnapshot, servers: int | None) -> CurrentSize:
         """Return the input for a plan. It includes the data for an election if the primary is to be removed."""
         cluster, topology = snapshot.cluster, snapshot.topology
-        claims, records = _claim_uids(self.kube), cluster.annotations
+        checked, unchecked = _own_claims(self.kube, cluster)
         current = CurrentSize(
             servers=cluster.server_count,
             routers=cluster.router_count,
             topology=topology,
-            claims=list(claims),
-            unchecked=[name for name, uid in claims.items() if records.get(removal.checked_annotation(name)) != uid],
+            claims=[*checked, *unchecked],
+            unchecked=unchecked,
             namespace=self.options.namespace,
             unconfigured=list(unconfigured_servers(cluster)),
         )
@@ -306,6 +308,19 @@ def _spec_change(current: CurrentSize, servers: int | None, routers: int | None)
     if routers not in (None, current.routers):
         spec["router"] = {"instances": routers}
     return spec
+
+
+def _own_claims(kube: Kube, cluster: Cluster) -> tuple[list[str], list[str]]:
+    """Return the claims whose data a removal has compared with the group's, and the cluster's other claims."""
+    checked = []
+    unchecked = []
+    for claim in kube.all("persistentvolumeclaims"):
+        name = name_of(claim)
+        if cluster.annotations.get(removal.checked_annotation(name)) == claim["metadata"]["uid"]:
+            checked.append(name)
+        elif is_claim_of(claim, cluster.name):
+            unchecked.append(name)
+    return checked, unchecked
 
 
 def _claim_uids(kube: Kube) -> dict[str, str]:

@@ -15,6 +15,8 @@ from steps.core.errors import Refused, Temporary
 from steps.orchestration.diagnosis.causes import startup_obstacles
 from steps.orchestration.diagnosis.deleted import deleted_cluster
 from steps.runbooks.deploy_cluster.step import DeployOptions, create_or_update, deploy_cluster
+from steps.runbooks.resize_storage.claims import read_claims
+from steps.runbooks.scale_cluster import step as scale_cluster
 from tests.help.backups.scratch import order
 from tests.help.cluster.profiles import set_profiles
 from tests.help.drills.journal import make_book
@@ -188,3 +190,12 @@ def test_volume_of_another_workload_is_not_offered_for_deletion(kube, monkeypatc
     assert "delete pvc" not in str(deleted_cluster(kube, "shop"))
     kube.label("persistentvolumeclaims", "datadir-shop-0", {CLUSTER_LABEL: "shop"})
     assert "delete pvc datadir-shop-0" in str(deleted_cluster(kube, "shop"))
+
+
+def test_unused_volume_of_another_workload_is_left_out_of_scaling_and_resizing(kube):
+    cluster = existing(kube)
+    for name in ("datadir-shop-4", "datadir-shop-5"):
+        add(kube, "PersistentVolumeClaim", name)
+    kube.label("persistentvolumeclaims", "datadir-shop-5", {CLUSTER_LABEL: "shop"})
+    assert [claim.name for claim in read_claims(kube, cluster)] == ["datadir-shop-5"]
+    assert scale_cluster._own_claims(kube, cluster) == ([], ["datadir-shop-5"])
