@@ -222,7 +222,11 @@ def wait(cluster: Cluster, name: str, timeout: float | None, output: str | None,
     def check(run: Object) -> None:
         keys.require_one_request(cluster, run, max(deadline - now(), 0.0))
 
-    _follow(cluster, name, timeout, output, verbose=verbose, check=check)
+    try:
+        _follow(cluster, name, timeout, output, verbose=verbose, check=check)
+    except NotFound as error:
+        hint = "If you sent it to the webhook, check that no value was null, because such a request can be dropped"
+        raise NotFound(f"{error.message}. {hint}") from error
 
 
 @click.command(epilog='\b\nExample:\n  curl -H "Authorization: Bearer $(tiphys token)" ...')
