@@ -248,7 +248,7 @@ def test_lost_node_of_failover_drill(loss, platform, subject):
         assert not loss.steps(run, "drill-measure"), "Argo has started the drill again"
 
 
-def test_deleted_node_of_failover_drill(loss, platform, version, runs, runs_on_new_cluster):
+def test_lost_node_that_is_deleted_during_a_drill(loss, platform, version, runs, runs_on_new_cluster):
     """A cloud deletes the Node of a vanished machine. Kubernetes then removes the pod, and Argo creates it again.
 
     The node has no server, so the group is healthy by then, and only the drill's own record prevents a second fault.
@@ -276,6 +276,6 @@ def test_deleted_node_of_failover_drill(loss, platform, version, runs, runs_on_n
         loss.record("the run has ended")
         assert busy_cases.primary(subject) == moved
     logs = platform.logs(done)
-    assert (done.phase, done.outputs["verdict"]) == ("Failed", "ABORTED"), logs
-    assert "fault-injected" not in logs and "nothing was changed" not in logs.lower()
+    assert (done.phase, done.outputs["verdict"]) == ("Failed", "INVALID"), logs
+    assert "fault-not-repeated" in logs and "nothing was changed" not in logs.lower()
     assert not subject.lock()

@@ -1,9 +1,14 @@
 """The main tier: ordinary mishaps whose outcome depends on how Argo and Oracle's operator really behave."""
 
+import json
 import uuid
 
 import pytest
 import requests
+
+from steps.clients.kube.pods import is_ready, name_of
+from steps.runbooks.reap.dead_letters import LIFETIME_SECONDS
+from tests.help.scenarios.platform_run import wait_for
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(2400)]
 
@@ -38,7 +43,7 @@ class Webhook:
         return self._platform.tiphys("wait", f"{runbook}-{self.key}")
 
     def runs(self):
-        return [run for run in self._platform.kube.all("workflows") if self.key.lower() in run["metadata"]["name"]]
+        return [run for run in self._platform.kube.all("workflows") if self.key.lower() in name_of(run)]
 
 
 def old_database(name):
@@ -84,9 +89,45 @@ def test_null_dry_run(webhook, runs, subject):
     with runs.beside_application():
         webhook.post("scale-cluster", {"cluster": subject.name, "routers": routers + 1, "dry-run": None})
         waited = webhook.wait("scale-cluster")
-    assert waited.returncode != 0 and "dry-run" in waited.stderr, waited.stdout
-    assert not webhook.runs()
+        assert waited.returncode != 0 and "null" in waited.stderr, waited.stdout
+        assert not webhook.runs()
+        # For another parameter, null is an omission.
+        webhook.post("scale-cluster", {"cluster": subject.name, "routers": routers + 1, "servers": None, "dry-run": 1})
+        wait_for(webhook.runs, "the dry run to start")
+        assert webhook.wait("scale-cluster").returncode == 0
     assert subject.kube.cluster(subject.name).router_count == routers
+
+
+def replace_sensor(platform, old, new):
+    """Replace a text in the webhook's Sensor, and wait until only a pod with the new text receives events."""
+
+    def pods():
+        return {name_of(pod): is_ready(pod) for pod in platform.kube.all("pods", "sensor-name=runbooks")}
+
+    before = pods()
+    sensor = json.dumps(platform.kube.get("sensors", "runbooks"))
+    assert old in sensor
+    platform.kubectl("replace", "--filename=-", stdin=sensor.replace(old, new))
+    wait_for(lambda: any(pods().values()) and before.keys().isdisjoint(pods()), "the Sensor to restart")
+
+
+def test_late_event(webhook, runs, platform, subject):
+    """Argo sets an event's time, so the test shortens the hour to a nanosecond."""
+    routers = subject.kube.cluster(subject.name).router_count
+    hour, instant = f"`{LIFETIME_SECONDS}s`", "`1ns`"
+    replace_sensor(platform, hour, instant)
+    runs.cleanup.callback(replace_sensor, platform, instant, hour)
+    with runs.beside_application():
+        late = webhook.trigger("scale-cluster", "-c", subject.name, "-p", f"routers={routers + 1}")
+        assert late.returncode != 0 and "more than an hour old" in " ".join(late.stderr.split()), late.stderr
+        assert not webhook.runs()
+        assert subject.kube.cluster(subject.name).router_count == routers
+        assert platform.ended(platform.trigger("check-cluster", cluster=subject.name)).phase == "Succeeded"
+        listed = platform.tiphys("undelivered").stdout.partition(webhook.key.lower())[2]
+        command = next(line.strip() for line in listed.splitlines() if line.strip().startswith("tiphys submit"))
+        assert platform.run_command(command).phase == "Succeeded"
+        assert subject.kube.cluster(subject.name).router_count == routers + 1
+    subject.kube.patch_cluster(subject.name, {"spec": {"router": {"instances": routers}}})
 
 
 def test_timed_out_scale_up(runs, platform, subject):
