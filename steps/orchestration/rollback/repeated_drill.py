@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from typing import Any
 
@@ -24,6 +25,8 @@ def end_if_injected(options: Mapping[str, Any]) -> None:
 
     The cluster stays locked until the exit handler runs, so that `reap` does not remove the test rows meanwhile.
     """
+    if not os.environ.get("TIPHYS_WORKFLOW"):
+        return  # A drill that runs by hand has no record.
     kube = client.connect(options["namespace"])
     workflow = options["workflow"]
     cluster = kube.find_cluster(options["cluster"])
