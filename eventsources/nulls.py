@@ -2,7 +2,7 @@
 
 Argo Events removes null values before a Sensor's Lua script sees an event (``mapToTable`` in
 ``pkg/sensors/dependencies/transform.go``), so `"dry-run": null` would count as an omission. Only the EventSource can
-tell the two apart. It cannot mark an event, so a dropped request leaves no dead letter.
+distinguish them. It cannot mark an event, so a dropped request leaves no dead letter.
 """
 
 from __future__ import annotations
