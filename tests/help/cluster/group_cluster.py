@@ -36,7 +36,10 @@ def make_cluster(kube: Kube) -> None:
     spec = {"secretName": "demo-secret", "instances": 3, "router": {"instances": 1}}
     kube.create("innodbclusters", object_of("InnoDBCluster", "demo", "mysql.oracle.com/v2", spec=spec))
     ports = [{"name": "rw", "port": 6446}]
-    kube.create("services", object_of("Service", "demo", spec={"clusterIP": ROUTER, "ports": ports}))
+    selector = {CLUSTER_LABEL: "demo", "component": "mysqlrouter"}
+    kube.create(
+        "services", object_of("Service", "demo", spec={"clusterIP": ROUTER, "ports": ports, "selector": selector})
+    )
     for number, address in enumerate(THREE):
         kube.create("nodes", object_of("Node", f"node-{number}"))
         kube.patch("nodes", f"node-{number}", {"status": {"conditions": READY[1:]}}, subresource="status")
