@@ -75,11 +75,11 @@ def test_reused_key(webhook, runs, subject):
         assert preview.returncode == 0, preview.stderr
         retry = webhook.trigger("scale-cluster", *change, "-p", "dry-run=true")
         assert retry.returncode == 0, retry.stderr
-        real = webhook.trigger("scale-cluster", *change)
-        assert real.returncode != 0 and "dry-run" in real.stderr, real.stdout
         webhook.post("scale-cluster", {"cluster": subject.name, "routers": routers + 1})
         waited = webhook.wait("scale-cluster")
-        assert waited.returncode != 0 and "dry-run" in waited.stderr, waited.stdout
+        assert waited.returncode != 0 and "two different requests" in waited.stderr, waited.stdout
+        real = webhook.trigger("scale-cluster", *change)
+        assert real.returncode != 0 and "dry-run" in real.stderr, real.stdout
     assert len(webhook.runs()) == 1
     assert subject.kube.cluster(subject.name).router_count == routers
 
