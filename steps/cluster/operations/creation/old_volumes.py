@@ -201,6 +201,10 @@ class OldVolumes:
             members = set()  # This may be the earlier cluster's group, in which the operator has no account.
         if all(pod in members for pod in self.pods):
             return ""
+        # A prepared server has no metadata. If it then restarts, the operator's sidecar takes it for new, and fails.
+        terminating = {name_of(pod) for pod in snapshot.servers if is_terminating(pod)}
+        if ending := sorted(terminating.intersection(self.pods) - members):
+            return f"waiting for the earlier pod of {', '.join(ending)} to end"
         try:
             operator = operator_login(self.kube, self.cluster, self.root)
         except NotFound:

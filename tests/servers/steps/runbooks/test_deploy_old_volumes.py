@@ -117,6 +117,14 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Server]]:
         yield found
 
 
+def test_servers_of_a_cluster_that_was_just_deleted_are_left_alone() -> None:
+    """They keep running during the operator's preStop hook, but their pods are about to be replaced."""
+    ending = snapshot()
+    ending.servers[1]["metadata"]["deletionTimestamp"] = "2027-01-04T10:00:00Z"
+    unusable = cast(Kube, object())
+    assert OldVolumes(unusable, "demo", ROOT, PODS).adopt(ending) == "waiting for the earlier pod of demo-1 to end"
+
+
 def test_operator_gets_access_after_all_servers_have_caught_up(servers: list[Server]) -> None:
     kube = FakeKube(servers)
     old = OldVolumes(cast(Kube, kube), "demo", ROOT, PODS)
