@@ -138,7 +138,8 @@ def test_timed_out_scale_up(runs, platform, subject):
         assert platform.run("scale-cluster", cluster=subject.name, servers=4, timeout_seconds=10).phase == "Failed"
         assert len(subject.wait_until_healthy().members) == 4
         checked = platform.run("check-cluster", cluster=subject.name)
-        [completion] = [entry for entry in checked.next if entry.get("runbook") == "scale-cluster"]
+        completion = checked.next[0]
+        assert (completion["runbook"], completion["parameters"]) == ("scale-cluster", {"cluster": subject.name})
         completed = platform.follow(completion)
         assert completed.phase == "Succeeded", platform.logs(completed)
         assert subject.everywhere("SELECT @@GLOBAL.time_zone") == [[("+09:00",)]] * 4
