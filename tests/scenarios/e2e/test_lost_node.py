@@ -259,7 +259,8 @@ def test_lost_node_that_is_deleted_during_a_drill(loss, platform, version, runs,
             runs = runs_on_new_cluster(version)
         subject = runs.subject
     drill = {**QUICK_DRILL, "fault": "switchover", "settle-seconds": 60}
-    with runs.beside_application(), ExitStack() as stack:
+    # The usual habits include DDL, because of which a switchover can be refused.
+    with runs.beside_application(habits=frozenset()), ExitStack() as stack:
         before = busy_cases.primary(subject)
         stack.enter_context(postponed(subject.kube, "reap"))  # It would remove the pod before Kubernetes does.
         with loss.attracting_pods():
