@@ -91,7 +91,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
         - name: proxy
-          image: ghcr.io/tiphys/step:0.8.0
+          image: ghcr.io/tiphys/step:0.9.0
           command: [python, -m, steps.backups.volume.proxy, /data/tiphys, "127.0.0.1:7071"]
           ports:
             - {name: http, containerPort: 7070}
