@@ -51,11 +51,13 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
         controllers[upstream.WORKFLOWS.check_prefix] = replace(
             workflows, workloads=[(config.workload, config.container)]
         )
+    has_events = False
     for part in needed:
         kinds = check_cluster.kinds(kube, part)
         yield kinds
         # If a dependency's CRDs are missing, it has just been reported as absent, so do not check its controller.
         if not kinds.blocks:
+            has_events |= part is upstream.EVENTS
             yield check_controllers.check(
                 events if part is upstream.EVENTS else kube, part, controllers[part.check_prefix]
             )
@@ -77,7 +79,8 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
         yield from check_events.check(kube)
         yield from check_alerts.check(kube, objects)
     yield from check_schedules.check(kube)
-    yield from check_schedules.calendar(kube, sources)
+    if has_events:
+        yield from check_schedules.calendar(kube, sources)
     yield from check_runs.check(kube)
     yield from check_overlays.check(kube, objects)
     yield from check_images.check(kube, objects)
