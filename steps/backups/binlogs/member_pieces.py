@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Generator, Iterator
 from dataclasses import dataclass
 from itertools import islice
+from typing import Any
 
 from steps.backups.binlogs.archive.documents import Piece
-from steps.clients.mysql.binlog.events import FORMAT_DESCRIPTION, BinlogReader, Event, Transaction
+from steps.clients.mysql.binlog.events import FORMAT_DESCRIPTION, Event, Transaction
+from steps.clients.mysql.binlog.scanner import Batch, Scanner, Screen
 from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import Gtid, GtidSet
@@ -37,7 +40,7 @@ class MemberPieces:
             pieces.append(Piece(number=number, known=known, newest=EPOCH, gtids=gtids, source=f"{address}/{file}"))
         return cls(address, credentials, tuple(pieces))
 
-    def open(self, wanted: GtidSet) -> Generator[tuple[Piece, BinlogReader], None, None]:
+    def open(self, wanted: GtidSet) -> Generator[tuple[Piece, Scanner], None, None]:
         """Yield the pieces from the first to the last one that has a `wanted` transaction, each with a reader."""
         needed = [at for at, piece in enumerate(self.pieces) if piece.gtids & wanted]
         if not needed:
@@ -46,7 +49,7 @@ class MemberPieces:
         with follow(self.address, self.credentials, pieces[0].before) as stream, stream.long_timeout():
             transactions = stream.reader.transactions()
             for piece in pieces:
-                yield piece, _PieceReader(stream.reader, islice(transactions, len(piece.gtids)))
+                yield piece, _PieceReader(stream.reader, transactions, len(piece.gtids))
 
 
 def _cut(address: str, credentials: Credentials, known: GtidSet, missing: GtidSet) -> Iterator[tuple[int, GtidSet]]:
@@ -70,14 +73,19 @@ def _cut(address: str, credentials: Credentials, known: GtidSet, missing: GtidSe
             file += starts_file
 
 
-class _PieceReader(BinlogReader):
-    """Yields some of the transactions of another reader."""
+class _PieceReader(Scanner):
+    """Yields the next `count` transactions of another reader, whose `transactions` all pieces share."""
 
-    def __init__(self, whole: BinlogReader, transactions: Iterator[Transaction]) -> None:
-        self._whole, self._transactions = whole, transactions
+    def __init__(self, whole: Scanner, transactions: Iterator[Transaction], count: int) -> None:
+        self._whole = whole
+        self._transactions = transactions
+        self._count = count
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._whole, name)
 
     def transactions(self) -> Iterator[Transaction]:
-        for transaction in self._transactions:
-            self.format_description = self._whole.format_description
-            self.checksum_bytes = self._whole.checksum_bytes
-            yield transaction
+        return islice(self._transactions, self._count)
+
+    def scan(self, screen: Screen, count: int = sys.maxsize) -> Iterator[Batch | Transaction | Event]:
+        return self._whole.scan(screen, min(count, self._count))

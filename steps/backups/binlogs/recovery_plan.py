@@ -26,7 +26,7 @@ from steps.backups.binlogs.time_search import TimeSearch
 from steps.backups.catalog.listing import FAIL, Backup
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.encryption import PLAIN, Keyring, fingerprint_in, fingerprints_of
-from steps.clients.mysql.binlog.events import BinlogReader
+from steps.clients.mysql.binlog.scanner import Scanner
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.clients.s3.bucket import Bucket
@@ -125,7 +125,7 @@ class RecoveryPlan:
     unarchived: MemberPieces | None = None
     has_plain_pieces: bool = False
 
-    def open(self, wanted: GtidSet, keyring: Keyring | None) -> Generator[tuple[Piece, BinlogReader], None, None]:
+    def open(self, wanted: GtidSet, keyring: Keyring | None) -> Generator[tuple[Piece, Scanner], None, None]:
         """Yield the binlog pieces that contain `wanted`, in order. See `open_pieces`."""
         yield from open_pieces(self.archive, self.numbers, wanted, keyring)
         if self.unarchived:

@@ -7,14 +7,13 @@ through fixed-size buffers. The parser in ``rows.lua`` is fifteen times as fast 
 from __future__ import annotations
 
 import ctypes
-import threading
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from steps.clients.mysql.connection import Connection
 from steps.core.errors import StepError
+from steps.core.lua import run_lua
 
 READ_BYTES = 128 * 1024
 """Maximum number of bytes that are parsed at once."""
@@ -48,19 +47,6 @@ class Block:
 
 
 _PARSER = Path(__file__).with_name("rows.lua")
-_thread_local = threading.local()
-
-
-def run_lua(file: Path) -> tuple[Any, Any]:
-    """Return this thread's Lua runtime, and the value that a file returns. Both are reused, to keep compiled code."""
-    if not hasattr(_thread_local, "lua"):
-        from lupa.luajit21 import LuaRuntime
-
-        lua = LuaRuntime(encoding=None, unpack_returned_tuples=True, register_eval=False, register_builtins=False)
-        _thread_local.lua, _thread_local.values = lua, {}
-    if file not in _thread_local.values:
-        _thread_local.values[file] = _thread_local.lua.execute(file.read_bytes())
-    return _thread_local.lua, _thread_local.values[file]
 
 
 class ResultSetReader:

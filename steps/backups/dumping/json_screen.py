@@ -19,10 +19,11 @@ from steps.backups.dump_format.json_types import (
     split_lines,
 )
 from steps.backups.dump_format.key_ranges import KeyRange
-from steps.backups.dump_format.result_set import Block, run_lua
+from steps.backups.dump_format.result_set import Block
 from steps.backups.dump_format.row_reader import TableSource
 from steps.backups.dumping.writer import BackupWriter
 from steps.clients.mysql.connection import Connection, query, quoted
+from steps.core.lua import run_lua
 
 _MOST_PATHS = 200
 _LONGEST_ROW = 4 * 1024 * 1024

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Iterator
+from itertools import pairwise
 from typing import NamedTuple
 
 from steps.core.parameters.spelling import normalize
@@ -65,6 +66,15 @@ class GtidSet:
         for source, number in gtids:
             intervals.setdefault(source, []).append((number, number))
         return cls({source: _merge_intervals(values) for source, values in intervals.items()})
+
+    @classmethod
+    def of_numbers(cls, source: str, numbers: Iterable[int]) -> GtidSet:
+        """Return the same as `of`, for one source. This is much faster if most numbers are consecutive."""
+        ordered = sorted(numbers)
+        gaps = [(last, first) for last, first in pairwise(ordered) if first > last + 1]
+        firsts = ordered[:1] + [first for _, first in gaps]
+        lasts = [last for last, _ in gaps] + ordered[-1:]
+        return cls({source: tuple(zip(firsts, lasts, strict=True))})
 
     def union(self, other: GtidSet) -> GtidSet:
         keys = {*self.parts, *other.parts}

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from itertools import chain, islice
 
 from steps.backups.binlogs.impact.catalog import OWN_SCHEMAS
-from steps.backups.binlogs.impact.editor import edit_transaction
+from steps.backups.binlogs.impact.editor import edit_transaction, handling_under
 from steps.backups.binlogs.impact.script import OMIT, OMIT_ROWS, UNCHANGED, Position, Rewrite, RowRule, Script
 from steps.backups.binlogs.impact.table_names import rewritten_rename
 from steps.backups.binlogs.statements.accounts import parse_account_change
@@ -13,7 +13,8 @@ from steps.backups.binlogs.statements.statement import MAINTENANCE, Statement, p
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS, Selection
 from steps.clients.mysql.binlog.events import QUERY, Event, Transaction
 from steps.clients.mysql.binlog.payload import plain_events
-from steps.clients.mysql.binlog.rows import TABLE_MAP, read_table_map
+from steps.clients.mysql.binlog.rows import TABLE_MAP, TableMap, read_table_map
+from steps.clients.mysql.binlog.scanner import Handling
 from steps.clients.mysql.tokens import Name
 from steps.core.errors import StepError
 
@@ -49,6 +50,11 @@ def for_standby(transaction: Transaction, checksum_bytes: int, accounts: Selecti
     rewrite = _rewrite(statement, accounts, str(transaction.gtid)) if statement else None
     script = _FILTER_ROWS if rewrite is None else Script(edits={_START: {1: rewrite}})
     return edit_transaction(script, _START, chain(head, events), checksum_bytes)
+
+
+def standby_handling(table: TableMap) -> Handling:
+    """Return how a scanner treats a table's events so that the result is that of `for_standby`."""
+    return handling_under(_FILTER_ROWS.rule(Name(table.schema, table.table), _START))
 
 
 def _rewrite(statement: Statement, accounts: Selection, gtid: str) -> Rewrite | None:

@@ -5,6 +5,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
 
+from steps.backups.binlogs.archive.documents import Piece
 from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.binlogs.replay.channel import CONNECT_SECONDS, channel_status, check_applier, start_channel
@@ -12,7 +13,8 @@ from steps.backups.binlogs.replay.feed import AHEAD_BYTES, KEEPALIVE_SECONDS, Ou
 from steps.backups.binlogs.replay.source_server import serve
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
-from steps.clients.mysql.binlog.events import Event
+from steps.clients.mysql.binlog.events import CHUNK_BYTES, Event, Transaction
+from steps.clients.mysql.binlog.scanner import Batch, Scanner, Screen
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import executed
@@ -21,7 +23,7 @@ from steps.cluster.state.join_guard import BACKUP_LOCK_SQL
 from steps.cluster.state.restores.recovery import remove_channel
 from steps.core.errors import StepError, Temporary
 from steps.core.polling import now
-from steps.orchestration.standby.changes import Unappliable, for_standby
+from steps.orchestration.standby.changes import Unappliable, for_standby, standby_handling
 from steps.orchestration.standby.source import Goal, Source
 
 IDLE_SECONDS = 60
@@ -122,7 +124,7 @@ class _Feed:
         self._first_connection = threading.Lock()
         self._end_of_connection: Exception = Temporary("The primary has lost its connection to this step.")
 
-    def __call__(self, _known: GtidSet) -> Iterator[Event | None]:
+    def __call__(self, _known: GtidSet) -> Iterator[Event | bytes | None]:
         if not self._first_connection.acquire(blocking=False):
             raise self._end_of_connection  # The primary also reconnects after an error of this feed.
         try:
@@ -134,25 +136,38 @@ class _Feed:
             yield from self._wait_until(lambda: self._last_sent is None or self._last_sent in self.position)
             raise
 
-    def _send(self, goal: Goal) -> Iterator[Event | None]:
+    def _send(self, goal: Goal) -> Iterator[Event | bytes | None]:
         wanted = goal.gtids - self._sent
         numbers = range(self._number, goal.number + 1)
         with closing(open_pieces(self._source.extent.archive, numbers, wanted, self._source.keyring)) as pieces:
             for piece, reader in pieces:
                 self._unconfirmed.append((piece.gtids & wanted, self._output.size))
-                for transaction in (each for each in reader.transactions() if each.gtid in wanted):
-                    if 0 < self._size_limit < transaction.size:  # MySQL's error is the same as in a failover.
-                        reason = f"its {transaction.size:,} bytes exceed {TRANSACTION_LIMIT}; see set-config"
-                        raise Unappliable(str(transaction.gtid), reason)
-                    events = for_standby(transaction, reader.checksum_bytes, self._accounts)
-                    yield from self._output.continue_from(piece.source, reader)
-                    yield from map(self._output.rewrite, events)
-                    self._last_sent = transaction.gtid
+                yield from self._send_piece(piece, reader, wanted)
                 yield from self._wait_until(self._has_room)
                 if self.ended.is_set():
                     return
         self._sent |= wanted
         self._number = goal.number + self._sent.contains(self._source.piece(goal.number).known)
+
+    def _send_piece(self, piece: Piece, reader: Scanner, wanted: GtidSet) -> Iterator[Event | bytes]:
+        # No transaction of a batch is larger than the scanner's buffer, so only a lower limit concerns them.
+        shown = piece.gtids if 0 < self._size_limit < CHUNK_BYTES else GtidSet()
+        for item in reader.scan(Screen(wanted=wanted & piece.gtids, shown=shown, handling=standby_handling)):
+            if isinstance(item, Batch):
+                yield from self._output.continue_from(piece.source, reader)
+                yield self._output.rewrite_batch(item, keeps_text=False)
+                self._last_sent = item.last
+            elif isinstance(item, Transaction):
+                self._check_size(item)
+                events = for_standby(item, reader.checksum_bytes, self._accounts)
+                yield from self._output.continue_from(piece.source, reader)
+                yield from map(self._output.rewrite, events)
+                self._last_sent = item.gtid
+
+    def _check_size(self, transaction: Transaction) -> None:
+        if 0 < self._size_limit < transaction.size:  # MySQL's error is the same as in a failover.
+            reason = f"its {transaction.size:,} bytes exceed {TRANSACTION_LIMIT}; see set-config"
+            raise Unappliable(str(transaction.gtid), reason)
 
     def _has_room(self) -> bool:
         while self._unconfirmed and self.position.contains(self._unconfirmed[0][0]):

@@ -8,9 +8,9 @@ from __future__ import annotations
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 
 from steps.backups.binlogs.archive.commit_times import credible_times
@@ -21,6 +21,7 @@ from steps.backups.binlogs.lineage import HistoryForked
 from steps.backups.binlogs.members import MemberLog, choose_member
 from steps.backups.encryption import SECRET, Keyring
 from steps.clients.mysql.binlog.events import CHUNK_BYTES, HEADER, ROTATE, CorruptBinlog, Event, Transaction
+from steps.clients.mysql.binlog.scanner import Batch, Screen
 from steps.clients.mysql.binlog.stream import BinlogStream, SourceLost, SourceSilent, follow
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
@@ -189,14 +190,14 @@ class Archiver:
         self._missed_since = None
         return current, primary
 
-    def _follow(self, member: MemberLog, primary: MemberLog | None, should_stop: Callable[[], object]) -> None:  # noqa: C901
+    def _follow(self, member: MemberLog, primary: MemberLog | None, should_stop: Callable[[], object]) -> None:
         """Archive a member's transactions until the archiver has to choose its source again.
 
         That happens if another member becomes a better source, or if the group's membership or primary changes.
         """
-        self._source, seen = member.pod, self._monitor.online
-        flush_at = time.monotonic() + self._max_lag * CATCH_UP_SHARE
-        begun_at, stream = self._last.number, None
+        self._source = member.pod
+        seen = self._monitor.online
+        stream = None
         if member.encrypted and self._keyring is None and not self._problem:
             advice = f"add a key to the Secret {SECRET}"
             log("warning-given", message=f"{member.pod} encrypts its binary log, but the archive has no key: {advice}.")
@@ -205,26 +206,12 @@ class Archiver:
             with closing(witness), follow(member.address, self._credentials, self._last.known) as stream:
                 log("member-followed", pod=member.pod, primary=member.primary, after=str(self._last.known))
                 stream.set_patience(self._timeouts)
-                for item in stream.reader:
-                    if isinstance(item, Transaction):
-                        witness.check(item, self._last.known)
-                    self._handle_item(item, stream, member)
-                    if (stopping := should_stop()) or time.monotonic() >= flush_at:
-                        self._flush()
-                        caught_up = self._last.known.contains(member.executed)
-                        share = FLUSH_SHARE if caught_up else CATCH_UP_SHARE
-                        flush_at = time.monotonic() + self._max_lag * share
-                        # The stream counts as resumed only once a binlog piece is stored or the archive has caught up.
-                        # Heartbeats do not prove progress, because the server also sends them before a corrupt event.
-                        if self._last.number > begun_at or caught_up:
-                            self._resume(stream)
-                        self._save_status()
-                    if stopping:
+                for _ in self._archive_items(stream, member, witness, should_stop):
+                    if seen is self._monitor.online:
+                        continue
+                    seen = self._monitor.online
+                    if self._guard.is_outdated(seen) or self._should_switch(member.pod):
                         return
-                    if seen is not self._monitor.online:
-                        seen = self._monitor.online
-                        if self._guard.is_outdated(seen) or self._should_switch(member.pod):
-                            return
         except MemberDiffers as error:
             self._guard.avoid(member, self._monitor.online, error)
             raise
@@ -237,6 +224,31 @@ class Archiver:
         finally:
             # Store the buffered transactions even after an error, because the buffer may hold their only copy.
             self._flush()
+
+    def _archive_items(
+        self, stream: BinlogStream, member: MemberLog, witness: Witness, should_stop: Callable[[], object]
+    ) -> Iterator[None]:
+        """Archive the stream until `should_stop` returns true, and yield after each item."""
+        begun_at = self._last.number
+        flush_at = time.monotonic() + self._max_lag * CATCH_UP_SHARE
+        for item in stream.reader.scan(Screen()):
+            if not isinstance(item, Event):
+                witness.check(item, self._last.known)
+            self._handle_item(item, stream, member)
+            is_stopping = should_stop()
+            if is_stopping or time.monotonic() >= flush_at:
+                self._flush()
+                is_caught_up = self._last.known.contains(member.executed)
+                share = FLUSH_SHARE if is_caught_up else CATCH_UP_SHARE
+                flush_at = time.monotonic() + self._max_lag * share
+                # The stream counts as resumed only once a binlog piece is stored or the archive has caught up.
+                # Heartbeats do not prove progress, because the server also sends them before a corrupt event.
+                if self._last.number > begun_at or is_caught_up:
+                    self._resume(stream)
+                self._save_status()
+            if is_stopping:
+                return
+            yield
 
     def _should_switch(self, pod: str) -> bool:
         """Return whether the archiver should stream from a different member than `pod`.
@@ -252,28 +264,35 @@ class Archiver:
             return True
         return best.pod != pod and (followed.primary or pod in self._monitor.lagging)
 
-    def _handle_item(self, item: Transaction | Event, stream: BinlogStream, member: MemberLog) -> None:
+    def _handle_item(self, item: Batch | Transaction | Event, stream: BinlogStream, member: MemberLog) -> None:
         if isinstance(item, Event):
             if item.type == ROTATE:
                 # Start a new archive piece, because each binlog file has its own format description and logical clock.
                 self._flush()
                 name = item.data[HEADER.size + 8 : len(item.data) - stream.reader.checksum_bytes]
                 self._source = f"{member.pod}/{name.decode(errors='replace')}"
+        elif isinstance(item, Batch):
+            with self._writing(stream) as writer:
+                writer.add_batch(item)
         elif item.size <= CHUNK_BYTES:
             # Read the whole transaction first, so that a disconnect cannot leave a partial one in the buffer.
-            self._add(item, list(item.events), stream)
+            events = list(item.events)
+            with self._writing(stream) as writer:
+                writer.add(item, events)
         else:
             self._flush()
-            with stream.long_timeout():
-                self._add(item, item.events, stream)
+            with stream.long_timeout(), self._writing(stream) as writer:
+                writer.add(item, item.events)
             self._flush()
 
-    def _add(self, transaction: Transaction, events: Iterable[Event], stream: BinlogStream) -> None:
+    @contextmanager
+    def _writing(self, stream: BinlogStream) -> Iterator[PieceWriter]:
+        """Provide the current piece's writer. The piece is discarded if the block fails, and stored if it is full."""
         description = stream.reader.format_description
         writer = self._writer or PieceWriter(self._archive, self._last, description, self._source, self._keyring)
         self._writer = None
         try:
-            writer.add(transaction, events)
+            yield writer
         except StepError:
             writer.abort()
             raise

@@ -10,10 +10,11 @@ connected, and those that originate on the secondary.
 from __future__ import annotations
 
 import time
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import chain
 
 from steps.backups.binlogs.archive.documents import Piece
@@ -24,11 +25,13 @@ from steps.backups.binlogs.lineage import compare_backup, compare_members
 from steps.backups.binlogs.members import MemberLog, group_view, read_logs
 from steps.backups.catalog.listing import finished_backups
 from steps.clients.mysql.binlog.events import HEADER, Event, Transaction
+from steps.clients.mysql.binlog.scanner import Batch, Screen
 from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
+from steps.core.timestamps import EPOCH
 
 WAIT_SECONDS = 3.0
 """Maximum expected delay between a commit on a secondary and the same commit on the primary."""
@@ -51,27 +54,36 @@ class Witness:
     def __init__(self, member: MemberLog, primary: MemberLog | None, credentials: Credentials, known: GtidSet) -> None:
         self._member, self._primary, self._credentials = member, primary, credentials
         self._backlog = member.executed - known
-        self._backlog_remaining, self._confirmed = len(self._backlog), False
+        self._confirmed = False
         self._stack = ExitStack()
-        self._items: Iterator[Transaction | Event] | None = None
-        self._times: dict[Gtid, datetime | None] = {}
+        self._items: Iterator[Batch | Transaction | Event] | None = None
+        self._times: defaultdict[str, dict[int, int | None]] = defaultdict(dict)
+        """The primary's commit times in microseconds, by source and number. None is a time that cannot be compared."""
 
-    def check(self, transaction: Transaction, known: GtidSet) -> None:
-        """Compare a transaction with the primary's copy if necessary. `known` is the archived GTID set.
+    def check(self, transaction: Transaction | Batch, known: GtidSet) -> None:
+        """Compare a transaction or a batch with the primary's copy if necessary. `known` is the archived GTID set.
 
         Raises:
             MemberDiffers: The primary has a different transaction under this GTID, or none.
         """
         if self._primary is None:
             return
-        first = next(transaction.events)
-        transaction.events = chain([first], transaction.events)
-        local = HEADER.unpack_from(first.data)[2] == self._member.server_id
-        old = self._backlog_remaining > 0 and transaction.gtid in self._backlog
-        self._backlog_remaining -= old
-        if (local or old or not self._confirmed) and transaction.gtid not in self._primary.purged:
-            self._compare(transaction, self._primary, known)
-        if self._items and self._confirmed and not (self._backlog_remaining or local):
+        source, times, server_ids = _describe(transaction)
+        is_local = self._member.server_id in server_ids
+        gtids = GtidSet.of_numbers(source, times) if self._backlog else GtidSet()
+        is_old = bool(gtids & self._backlog)
+        self._backlog -= gtids
+        if is_local or is_old or not self._confirmed:
+            try:
+                self._compare(source, times, self._primary, known)
+            except MemberDiffers:
+                raise
+            except StepError as error:
+                pods = f"{self._member.pod} is being archived, but could not be compared with {self._primary.pod}"
+                log("warning-given", message=f"{pods}: {error}")
+                self._primary = None
+                self.close()
+        if self._items and self._confirmed and not (self._backlog or is_local):
             self.close()
 
     def close(self) -> None:
@@ -79,22 +91,18 @@ class Witness:
         self._times.clear()
         self._stack.close()
 
-    def _compare(self, transaction: Transaction, primary: MemberLog, known: GtidSet) -> None:
-        pod, gtid = self._member.pod, transaction.gtid
-        try:
-            found = self._read_until(gtid, primary, known)
-        except StepError as error:
-            log(
-                "warning-given",
-                message=f"{pod} is being archived, but could not be compared with {primary.pod}: {error}",
-            )
-            self._primary = None
-            self.close()
-            return
-        if not found:
-            raise MemberDiffers(f"{pod} has the transaction {gtid}, which the primary {primary.pod} does not have")
-        if committed := self._times.pop(gtid):
-            if committed != transaction.committed:
+    def _compare(self, source: str, times: dict[int, int], primary: MemberLog, known: GtidSet) -> None:
+        pod = self._member.pod
+        purged = GtidSet.of_numbers(source, times) & primary.purged
+        on_primary = self._times[source]
+        for number in sorted(times.keys() - {gtid.number for gtid in purged}):
+            if number not in on_primary and not self._read_until(Gtid(source, number), primary, known):
+                gtid = Gtid(source, number)
+                raise MemberDiffers(f"{pod} has the transaction {gtid}, which the primary {primary.pod} does not have")
+            if (committed := on_primary.pop(number)) is None:
+                continue
+            if committed != times[number]:
+                gtid = Gtid(source, number)
                 raise MemberDiffers(f"{pod} and the primary {primary.pod} have different transactions under {gtid}")
             self._confirmed = True
 
@@ -103,22 +111,40 @@ class Witness:
         if self._items is None:
             stream = self._stack.enter_context(follow(primary.address, self._credentials, known | primary.purged))
             stream.set_patience(1)
-            self._items = iter(stream.reader)
+            self._items = stream.reader.scan(Screen())
         deadline = time.monotonic() + WAIT_SECONDS
-        while gtid not in self._times:
-            if isinstance(item := next(self._items), Transaction):
-                self._times[item.gtid] = comparable_time(item)
+        while gtid.number not in self._times[gtid.source]:
+            item = next(self._items)
+            if isinstance(item, Batch):
+                self._times[item.source].update(zip(item.numbers, item.times, strict=True))
+            elif isinstance(item, Transaction):
+                committed = comparable_time(item)
+                self._times[item.gtid.source][item.gtid.number] = _microseconds(committed) if committed else None
             elif time.monotonic() > deadline:
                 # The primary has not sent the transaction within `WAIT_SECONDS`, so check that its binary log has it.
-                logs = [
-                    member for member in read_logs({primary.pod: primary.address}, self._credentials) if member.online
-                ]
-                if not logs:
-                    raise Temporary("it is no longer ONLINE")
-                if gtid not in logs[0].executed - logs[0].purged:
+                if not self._is_logged(gtid, primary):
                     return False
                 deadline = time.monotonic() + WAIT_SECONDS
         return True
+
+    def _is_logged(self, gtid: Gtid, primary: MemberLog) -> bool:
+        logs = [member for member in read_logs({primary.pod: primary.address}, self._credentials) if member.online]
+        if not logs:
+            raise Temporary("it is no longer ONLINE")
+        return gtid in logs[0].executed - logs[0].purged
+
+
+def _describe(item: Transaction | Batch) -> tuple[str, dict[int, int], Sequence[int]]:
+    """Return the GTIDs' source, the commit time for each number, and the IDs of the servers that committed first."""
+    if isinstance(item, Batch):
+        return item.source, dict(zip(item.numbers, item.times, strict=True)), item.server_ids
+    first = next(item.events)
+    item.events = chain([first], item.events)
+    return item.gtid.source, {item.gtid.number: _microseconds(item.committed)}, [HEADER.unpack_from(first.data)[2]]
+
+
+def _microseconds(committed: datetime) -> int:
+    return (committed - EPOCH) // timedelta.resolution
 
 
 class MemberUnchecked(Temporary):

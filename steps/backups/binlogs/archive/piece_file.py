@@ -5,9 +5,10 @@ from __future__ import annotations
 import hashlib
 import io
 import json
-from collections.abc import Callable, Iterable, Iterator
+import sys
+from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import IO, cast
 
 import zstandard
@@ -19,17 +20,18 @@ from steps.clients.mysql.binlog.events import (
     CHUNK_BYTES,
     MAGIC,
     PAYLOAD,
-    BinlogReader,
     CorruptBinlog,
     Event,
     Transaction,
     payload_header,
 )
+from steps.clients.mysql.binlog.scanner import Batch, Scanner, Screen
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.retry import ObjectArchived
 from steps.core.errors import StepError
+from steps.core.timestamps import EPOCH
 
 PIECE_BYTES = 8 << 20
 """Maximum size of the events in a binlog piece. When it is reached, the archiver starts a new piece."""
@@ -47,7 +49,9 @@ class PieceWriter:
         self._upload = Upload(archive.bucket, key, self._cipher.sealer if self._cipher else None)
         self._zstd = zstandard.ZstdCompressor(level=1, write_checksum=True).compressobj()
         self._buffer = bytearray(MAGIC + format_description)
-        self._commits: dict[Gtid, datetime] = {}
+        self._single: list[Gtid] = []
+        self._batched: dict[str, list[int]] = {}
+        self._times: list[datetime] = []
         self.size = self._largest = 0
 
     def add(self, transaction: Transaction, events: Iterable[Event]) -> None:
@@ -58,9 +62,18 @@ class PieceWriter:
             self._write(event.data)
             for chunk in event.rest:
                 self._write(chunk)
-        self._commits[transaction.gtid] = transaction.committed
+        self._single.append(transaction.gtid)
+        self._times.append(transaction.committed)
         self._largest = max(self._largest, transaction.size)
         self.size += transaction.size
+
+    def add_batch(self, batch: Batch) -> None:
+        """Append ordinary transactions. If this fails, the binlog piece must be aborted."""
+        self._write(batch.data)
+        self._batched.setdefault(batch.source, []).extend(batch.numbers)
+        self._times += [EPOCH + timedelta(microseconds=time) for time in (min(batch.times), max(batch.times))]
+        self._largest = max(self._largest, batch.largest)
+        self.size += len(batch.data)
 
     def finish(self) -> Piece:
         """Store a binlog piece's file, then its manifest. Raise ObjectExists if another archiver wrote it first."""
@@ -70,7 +83,10 @@ class PieceWriter:
         except StepError:
             self.abort()
             raise
-        gtids, last_commit = GtidSet.of(self._commits), max(self._commits.values())
+        gtids = GtidSet.of(self._single)
+        for source, numbers in self._batched.items():
+            gtids |= GtidSet.of_numbers(source, numbers)
+        last_commit = max(self._times)
         key = fingerprint_in(self._cipher and self._cipher.description)
         key_since = self._previous.key_since if key == self._previous.key else 0
         piece = Piece(
@@ -79,7 +95,7 @@ class PieceWriter:
             newest=max(self._previous.newest, last_commit),
             gaps=self._previous.gaps,
             gtids=gtids,
-            first_commit=min(self._commits.values()),
+            first_commit=min(self._times),
             last_commit=last_commit,
             largest=self._largest,
             source=self._source,
@@ -157,11 +173,11 @@ def open_file(
 @contextmanager
 def open_piece(
     bucket: Bucket, piece: Piece, keyring: Keyring | None, content: bytes | None = None
-) -> Iterator[BinlogReader]:
+) -> Iterator[Scanner]:
     """Open a reader for a binlog piece's transactions. Opening and reading raise the same errors as `open_file`."""
     with open_file(bucket, piece, keyring, content) as file:
         file.read(len(MAGIC))
-        yield _PieceReader(piece, file.read)
+        yield _PieceReader(piece, cast(io.BufferedReader, file))
 
 
 @contextmanager
@@ -177,15 +193,19 @@ def _reporting_damage(piece: Piece) -> Iterator[None]:
         raise DamagedArchive(str(error)) from error
 
 
-class _PieceReader(BinlogReader):
+class _PieceReader(Scanner):
     """A binlog reader that raises DamagedArchive for corrupt data.
 
     It converts the errors itself, because it may be iterated outside the `with` block that opened it.
     """
 
-    def __init__(self, piece: Piece, read: Callable[[int], bytes]) -> None:
-        super().__init__(read)
+    def __init__(self, piece: Piece, file: io.BufferedReader) -> None:
+        super().__init__(file)
         self._piece = piece
+
+    def scan(self, screen: Screen, count: int = sys.maxsize) -> Iterator[Batch | Transaction | Event]:
+        with _reporting_damage(self._piece):
+            yield from super().scan(screen, count)
 
     def __iter__(self) -> Iterator[Transaction | Event]:
         with _reporting_damage(self._piece):

@@ -11,7 +11,7 @@ from steps.backups.binlogs.archive.documents import DamagedArchive, Piece
 from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.binlogs.archive.piece_file import download, open_piece
 from steps.backups.encryption import Keyring
-from steps.clients.mysql.binlog.events import BinlogReader
+from steps.clients.mysql.binlog.scanner import Scanner
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.parallel import WINDOW, map_ahead
 
@@ -22,7 +22,7 @@ _BUNDLES_AHEAD = 4
 
 def open_pieces(
     archive: Archive, numbers: range, wanted: GtidSet, keyring: Keyring | None
-) -> Generator[tuple[Piece, BinlogReader], None, None]:
+) -> Generator[tuple[Piece, Scanner], None, None]:
     """Yield each binlog piece in `numbers` that contains a transaction of `wanted`, in order, with a reader.
 
     A reader is valid until the next item, and yields all transactions of its piece, including unwanted ones. If you do

@@ -18,7 +18,7 @@ from steps.backups.binlogs.impact.statements import Statements
 from steps.backups.binlogs.impact.stored_columns import StoredColumns
 from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.statements.accounts import Account, AccountChange, parse_account_change
-from steps.backups.binlogs.statements.query_event import is_begin, read_query
+from steps.backups.binlogs.statements.query_event import Query, is_begin, read_query
 from steps.backups.binlogs.statements.statement import Statement, parse
 from steps.backups.dump_format import ddl_reader
 from steps.backups.dump_format.layout import backup_prefix
@@ -26,10 +26,11 @@ from steps.backups.dump_format.metadata import RestorePlan, read_plan
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import Keyring
-from steps.clients.mysql.binlog.events import QUERY, BinlogReader, Transaction
+from steps.clients.mysql.binlog.events import QUERY, Event, Transaction
 from steps.clients.mysql.binlog.payload import plain_events
 from steps.clients.mysql.binlog.row_images import END_OF_STATEMENT, flags_of
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, TableMap, read_table_map
+from steps.clients.mysql.binlog.scanner import Batch, Handling, Screen
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.core.log import progress
@@ -123,15 +124,20 @@ class _Pass:
     def run(self, keyring: Keyring | None, needed: GtidSet) -> Script:
         """Analyze the binlog pieces that contain any of the `needed` transactions."""
         plan, script = self._plan, self._script
-        wanted, unseen = plan.gtids | plan.skipped, plan.skipped
+        wanted = plan.gtids | plan.skipped
+        unseen = plan.skipped
+        shown = plan.skipped | GtidSet.of(self._refused)
+        screen = Screen(wanted=wanted, shown=shown, handling=self._handling, version=self._version)
         with (
             progress("binlog analysis", len(wanted), "transactions") as bar,
             closing(plan.open(needed, keyring)) as pieces,
         ):
             for piece, reader in pieces:
-                for index, transaction in enumerate(reader.transactions()):
-                    if transaction.gtid in wanted:
-                        self._transaction(transaction, piece.number, index, reader)
+                for item in reader.scan(screen):
+                    if isinstance(item, Batch):
+                        bar.advance(len(item.numbers))
+                    elif isinstance(item, Transaction):
+                        self._transaction(item, Position(piece.number, reader.index), reader.checksum_bytes)
                         bar.advance(1)
                 unseen = unseen and unseen - piece.gtids
         conflicts = [*self._catalog.conflicts(), *self._statements.existence.conflicts(), *_unknown_effects(unseen)]
@@ -146,50 +152,68 @@ class _Pass:
         self._stored.finish()
         return script
 
-    def _transaction(self, transaction: Transaction, piece: int, number: int, reader: BinlogReader) -> None:  # noqa: C901
-        gtid, checksum_bytes = transaction.gtid, reader.checksum_bytes
-        skipped, refusal = gtid in self._plan.skipped, self._refused.get(gtid)
+    def _handling(self, layout: TableMap) -> Handling:
+        """Return which of a table's row events `_transaction` must see, because they can change the script."""
+        handling = self._rows.handling(layout)
+        if Handling.SHOW in handling:
+            return handling
+        if Handling.OMIT not in handling and self._stored.concerns(layout):
+            return Handling.SHOW
+        return handling | self._replaced.handling(layout) | self._dependencies.handling(layout)
+
+    def _version(self) -> object:
+        return self._catalog.version, self._rows.version, self._dependencies.has_unlogged_updates
+
+    def _transaction(self, transaction: Transaction, start: Position, checksum_bytes: int) -> None:
+        gtid = transaction.gtid
+        is_skipped = gtid in self._plan.skipped
         tables: dict[bytes, tuple[TableMap, Route]] = {}
         for index, event in enumerate(plain_events(transaction.events, checksum_bytes)):
-            code = event.type
-            if code == TABLE_MAP:
-                step, layout = (
-                    Step(gtid, Position(piece, number, index), skipped),
-                    read_table_map(event, checksum_bytes),
-                )
-                if refusal is not None:
-                    self._refuse_rows(gtid, Name(layout.schema, layout.table), refusal)
+            step = Step(gtid, Position(start.piece, start.transaction, index), is_skipped)
+            if event.type == TABLE_MAP:
+                layout = read_table_map(event, checksum_bytes)
+                self._refuse_rows(gtid, layout)
                 tables[event.data[TABLE_ID]] = layout, self._rows.map_table(step, layout)
-            elif code in ROW_EVENTS:
+            elif event.type in ROW_EVENTS:
                 layout, route = tables[event.data[TABLE_ID]]
-                step = Step(gtid, Position(piece, number, index), skipped)
-                if ROW_EVENTS[code] == "delete" and (self._plan.backup.exclude or self._plan.only) and not skipped:
-                    self._rows.delete_rows(step, event, layout)
-                self._dependencies.note_rows(event, layout)
-                if not skipped:
-                    if ROW_EVENTS[code] != "delete" and not route.rule.omit:
-                        event = self._stored.follow(step, event, layout, checksum_bytes)
-                    self._replaced.follow(step, event, layout, route.rule, checksum_bytes)
-                if flags_of(event) & END_OF_STATEMENT:
-                    self._replaced.end_statement()
-                if skipped or route.inspect:
-                    self._rows.change_rows(step, event, layout, route, checksum_bytes)
-            elif code == QUERY and not is_begin(event, checksum_bytes):
-                step = Step(gtid, Position(piece, number, index), skipped)
-                query = read_query(event, checksum_bytes)
-                rewrite = self._statements.follow(step, query, refused=refusal is not None)
-                if rewrite != OMIT and not skipped:
-                    self._privileges.follow(parse(query.sql, query.schema, query.sql_mode), transaction.committed)
-                self._dependencies.note_keys()
-                if rewrite is not None and not skipped:
-                    self._script.edit(step.position, rewrite)
+                self._row_event(step, event, layout, route, checksum_bytes)
+            elif event.type == QUERY and not is_begin(event, checksum_bytes):
+                self._statement(step, read_query(event, checksum_bytes), transaction.committed)
 
-    def _refuse_rows(self, gtid: Gtid, name: Name, message: str) -> None:
-        """Stop applying changes to the table `name` if it caused the server's error.
+    def _row_event(self, step: Step, event: Event, layout: TableMap, route: Route, checksum_bytes: int) -> None:
+        self._dependencies.note_rows(event, layout)
+        if not step.skipped:
+            if ROW_EVENTS[event.type] == "delete":
+                self._rows.delete_rows(step, event, layout)
+            elif not route.rule.omit:
+                event = self._stored.follow(step, event, layout, checksum_bytes)
+            self._replaced.follow(step, event, layout, route.rule, checksum_bytes)
+        if flags_of(event) & END_OF_STATEMENT:
+            self._replaced.end_statement()
+        if step.skipped or route.inspect:
+            self._rows.change_rows(step, event, layout, route, checksum_bytes)
 
-        The table is assumed to be the cause if the error text `message` mentions it or is empty.
+    def _statement(self, step: Step, query: Query, committed: datetime) -> None:
+        rewrite = self._statements.follow(step, query, refused=step.gtid in self._refused)
+        self._dependencies.note_keys()
+        if step.skipped:
+            # The feed does not send a skipped transaction, so it needs no edit and has no effect on privileges.
+            return
+        if rewrite != OMIT:
+            self._privileges.follow(parse(query.sql, query.schema, query.sql_mode), committed)
+        if rewrite is not None:
+            self._script.edit(step.position, rewrite)
+
+    def _refuse_rows(self, gtid: Gtid, layout: TableMap) -> None:
+        """Stop applying changes to a table if it caused the server to refuse the transaction `gtid`.
+
+        The table is assumed to be the cause if the server's message mentions it or is empty.
         """
-        if (not message or ".".join(name) in message) and (table := self._catalog.source.get(name)):
+        if (message := self._refused.get(gtid)) is None:
+            return
+        name = Name(layout.schema, layout.table)
+        is_cause = not message or ".".join(name) in message
+        if is_cause and (table := self._catalog.source.get(name)):
             table.freeze(gtid, "is refused by the server")
             self._catalog.version += 1
 
@@ -219,28 +243,36 @@ class PrivilegeSettings:
             if (statement := parse(ddl.sql)).verb == "GRANT" and (change := parse_account_change(statement)):
                 self._grant(change)
 
-    def follow(self, statement: Statement, committed: datetime) -> None:  # noqa: C901
+    def follow(self, statement: Statement, committed: datetime) -> None:
         """Analyze a statement that is replayed."""
         if statement.kind in _ROUTINES and statement.verb == "CREATE":
             self.uses.append(SettingUse("CREATE", committed, statement.names[0]))
         elif statement.kind in _ROUTINES and statement.verb == "DROP":
-            for account, name in [key for key in self._granted if key[1] == statement.names[0]]:
-                self.uses.append(SettingUse("DROP", committed, name, account, self._granted.pop((account, name))))
+            self._drop_routine(statement.names[0], committed)
         elif (change := parse_account_change(statement)) is None:
             return
         elif statement.verb == "GRANT":
             self._grant(change)
         elif statement.verb == "REVOKE" and change.on_schema:
-            # Without a grant on the schema, the statement succeeds only with partial revokes, which the replay notices.
-            schema = Name(change.on_schema)
-            for account in change.accounts:
-                if (account, schema) in self._granted:
-                    self.uses.append(SettingUse("REVOKE", committed, schema, account, change.privileges))
+            self._revoke(change, Name(change.on_schema), committed)
         elif statement.verb == "RENAME":
             for old, new in zip(change.accounts[::2], change.accounts[1::2], strict=False):
-                self.uses = [use._replace(account=new) if use.account == old else use for use in self.uses]
-                for key in [key for key in self._granted if key[0] == old]:
-                    self._granted[new, key[1]] = self._granted.pop(key)
+                self._rename(old, new)
+
+    def _drop_routine(self, routine: Name, committed: datetime) -> None:
+        for account in [account for account, name in self._granted if name == routine]:
+            self.uses.append(SettingUse("DROP", committed, routine, account, self._granted.pop((account, routine))))
+
+    def _revoke(self, change: AccountChange, schema: Name, committed: datetime) -> None:
+        for account in change.accounts:
+            # Without a grant on the schema, the statement succeeds only with partial revokes, which the replay notices.
+            if (account, schema) in self._granted:
+                self.uses.append(SettingUse("REVOKE", committed, schema, account, change.privileges))
+
+    def _rename(self, old: Account, new: Account) -> None:
+        self.uses = [use._replace(account=new) if use.account == old else use for use in self.uses]
+        for name in [name for account, name in self._granted if account == old]:
+            self._granted[new, name] = self._granted.pop((old, name))
 
     def _grant(self, change: AccountChange) -> None:
         name = Name(change.on_schema) if change.on_schema else change.on if change.on_kind in _ROUTINES else None

@@ -109,6 +109,7 @@ class Catalog:
         source_charsets: The source's default character set of each schema that a skipped statement created or altered.
         gone: Names of the excluded tables that the source has dropped or renamed.
         only: See `RecoveryPlan.only`.
+        is_partial: Whether the recovery leaves out any of the application's tables.
         version: Incremented whenever a statement may have changed a table's name or definition.
     """
 
@@ -117,6 +118,7 @@ class Catalog:
     ) -> None:
         self.hints, self.script = hints, script
         self.only = only
+        self.is_partial = bool(exclude or only)
         self.source: dict[Name, Table] = {}
         self.copy: dict[Name, Table] = {}
         self.schemas = {"mysql": ""}

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from itertools import groupby
 from typing import NamedTuple
 
-from steps.backups.binlogs.impact.script import OMIT, UNCHANGED, Position, Rewrite, RowRule, Script
+from steps.backups.binlogs.impact.script import OMIT, OMIT_ROWS, UNCHANGED, Position, Rewrite, RowRule, Script
 from steps.backups.binlogs.statements.query_event import control_event, read_query
 from steps.clients.mysql.binlog.events import QUERY, Event
 from steps.clients.mysql.binlog.payload import plain_events
@@ -23,6 +23,7 @@ from steps.clients.mysql.binlog.row_images import (
     write_rows,
 )
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, TableMap, read_table_map
+from steps.clients.mysql.binlog.scanner import Handling
 from steps.clients.mysql.tokens import Name
 
 _ROWS_QUERY = 29
@@ -66,6 +67,13 @@ def edit_transaction(script: Script, start: Position, events: Iterable[Event], c
         elif code != _ROWS_QUERY:
             in_transaction |= code == QUERY
             yield event
+
+
+def handling_under(rule: RowRule) -> Handling:
+    """Return how a scanner can treat a table's events so that the result is that of `edit_transaction`."""
+    if rule is UNCHANGED:
+        return Handling.PASS
+    return Handling.OMIT if rule == OMIT_ROWS else Handling.SHOW
 
 
 def _without_cascades(event: Event) -> Event:

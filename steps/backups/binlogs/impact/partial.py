@@ -13,6 +13,7 @@ from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.binlog.events import Event
 from steps.clients.mysql.binlog.row_images import CASCADES_LOGGED, flags_of
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TableMap
+from steps.clients.mysql.binlog.scanner import Handling
 from steps.clients.mysql.tokens import Name
 
 
@@ -35,7 +36,7 @@ class Dependencies:
     def __init__(self, catalog: Catalog) -> None:
         self._catalog = catalog
         self._keys: dict[Table, set[ForeignKey]] = defaultdict(set)
-        self._unlogged_updates = False
+        self.has_unlogged_updates = False
         self.note_keys()
 
     def note_keys(self) -> None:
@@ -46,7 +47,12 @@ class Dependencies:
     def note_rows(self, event: Event, layout: TableMap) -> None:
         """Record whether the binlog contains an update whose foreign key cascades were not logged."""
         if self._catalog.only and ROW_EVENTS[event.type] == "update" and layout.schema not in SYSTEM_SCHEMAS:
-            self._unlogged_updates |= not flags_of(event) & CASCADES_LOGGED
+            self.has_unlogged_updates |= not flags_of(event) & CASCADES_LOGGED
+
+    def handling(self, layout: TableMap) -> Handling:
+        """Return which of a table's row events `note_rows` still needs."""
+        is_needed = self._catalog.only and not self.has_unlogged_updates and layout.schema not in SYSTEM_SCHEMAS
+        return Handling.SHOW_UNLOGGED_UPDATES if is_needed else Handling.PASS
 
     def lacking(self) -> set[Name]:
         """Return the additional tables that the replay needs. These tables may in turn need further tables.
@@ -65,6 +71,6 @@ class Dependencies:
             key.parent
             for table, keys in self._keys.items()
             for key in keys
-            if table.cause or (key.on_update and self._unlogged_updates)
+            if table.cause or (key.on_update and self.has_unlogged_updates)
         }
         return (origins | parents) - self._catalog.only

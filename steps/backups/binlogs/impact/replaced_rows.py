@@ -17,6 +17,7 @@ from steps.backups.binlogs.statements.definition import ForeignKey
 from steps.clients.mysql.binlog.events import Event
 from steps.clients.mysql.binlog.row_images import CASCADES_LOGGED, NO_FOREIGN_KEY_CHECKS, flags_of, read_rows
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TableMap
+from steps.clients.mysql.binlog.scanner import Handling
 from steps.clients.mysql.tokens import Name
 
 
@@ -39,6 +40,11 @@ class ReplacedRows:
                 self._deleted_from.add(name)
         elif self._deleted_from and (name := Name(layout.schema, layout.table)) in self._deleted_from:
             self._check(step, name, (event, layout), rule, checksum_bytes)
+
+    def handling(self, layout: TableMap) -> Handling:
+        """Return which of a table's row events `follow` needs."""
+        children = self._catalog.children(Name(layout.schema, layout.table))
+        return Handling.SHOW_REPLACE if any(foreign.on_delete for _, foreign in children) else Handling.PASS
 
     def end_statement(self) -> None:
         self._deleted_from.clear()

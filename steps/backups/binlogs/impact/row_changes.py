@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -13,6 +14,7 @@ from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.binlog.events import Event
 from steps.clients.mysql.binlog.row_images import CASCADES_LOGGED, Row, flags_of, read_rows
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TableMap
+from steps.clients.mysql.binlog.scanner import Handling
 from steps.clients.mysql.tokens import Name
 
 
@@ -50,12 +52,17 @@ class Route(NamedTuple):
 
 
 class RowChanges:
-    """Analyzes table map and row events."""
+    """Analyzes table map and row events.
+
+    Attributes:
+        version: Incremented if `handling` may give another result although the catalog's version is the same.
+    """
 
     def __init__(self, catalog: Catalog) -> None:
         self._catalog, self._script = catalog, catalog.script
         self._routes: dict[TableMap, Route] = {}
         self._version = catalog.version
+        self.version = 0
         self._mapped: set[Name] = set()
         """The tables that the current statement may change. Their table map events precede its first row event."""
         self._next_map: Position | None = None
@@ -74,37 +81,57 @@ class RowChanges:
             self._script.set_rule(name, step.position, route.rule)
         return route
 
-    def change_rows(self, step: Step, event: Event, layout: TableMap, route: Route, checksum_bytes: int) -> None:  # noqa: C901
+    def handling(self, layout: TableMap) -> Handling:
+        """Return which of a table's row events `map_table`, `change_rows` and `delete_rows` need."""
+        route = self._routes.get(layout) if self._version == self._catalog.version else None
+        if route is None:
+            # `map_table` must record the table's rule.
+            return Handling.SHOW
+        if not route.inspect:
+            handling = Handling.PASS
+        elif route.misfit and self._is_irrelevant(Name(layout.schema, layout.table)):
+            handling = Handling.OMIT
+        else:
+            return Handling.SHOW
+        if self._catalog.is_partial and any(self._catalog.below_excluded()):
+            handling |= Handling.SHOW_UNLOGGED_DELETES
+        return handling
+
+    def _is_irrelevant(self, name: Name) -> bool:
+        """Return whether more omitted changes to a table have no effect on the copy or on a reported conflict."""
+        catalog = self._catalog
+        table = catalog.source.get(name)
+        if table is None or not table.frozen:
+            # The first omitted change must be recorded.
+            return False
+        if catalog.wants(name) or table.origin in catalog.hints.needed or table in catalog.copy.values():
+            # The table's conflict is reported, with its transactions.
+            return False
+        return name not in catalog.copy and not catalog.children(name)
+
+    def change_rows(self, step: Step, event: Event, layout: TableMap, route: Route, checksum_bytes: int) -> None:
         """Analyze a row event."""
-        name, kind = Name(layout.schema, layout.table), ROW_EVENTS[event.type]
+        name = Name(layout.schema, layout.table)
         if (table := self._catalog.source.get(name)) is None:
             return
+        kind = ROW_EVENTS[event.type]
         table.diverged |= step.skipped
+        if not step.skipped:
+            self._check_table(step, name, table, kind, route)
         hidden_cascades = kind != "insert" and not flags_of(event) & CASCADES_LOGGED
-        if route.misfit and not step.skipped:
-            self._omit_event(step, name, table, route.misfit)
-            for child, _ in self._catalog.children(name) if kind != "insert" else ():
-                if child.rows.has_extra:
-                    child.conflict(step.gtid, f"may remove a row of {name} that is referenced by rows in the copy")
-        elif not step.skipped and kind != "delete" and (lost := self._catalog.lost_parents(table)):
-            table.conflict(step.gtid, f"writes rows that may reference rows of {lost[0]} that are not in the copy")
-        if hidden_cascades and (step.skipped or route.misfit or (route.rule.unchecked and kind == "update")):
+        cascades_only_on_source = step.skipped or route.misfit or (route.rule.unchecked and kind == "update")
+        if hidden_cascades and cascades_only_on_source:
             self._record_cascades(step, name, kind, set())
         if route.misfit or (definition := described_by(table, layout)) is None:
             # A skipped change makes the table's rows differ from the source, even while its events are being omitted.
             # Record the difference, because a later rename may give the table its old name back.
             if step.skipped:
                 table.rows.unknown_missing = table.rows.unknown_extra = True
-                self._routes.clear()
+                self._forget_routes()
             return
-        omitted = set()
+        changes = (Change.of(row, definition) for row in read_rows(event, layout, checksum_bytes))
         may_be_cascade = kind == "delete" and not hidden_cascades
-        for index, row in enumerate(read_rows(event, layout, checksum_bytes)):
-            change = Change.of(row, definition)
-            wrong_cascade = may_be_cascade and not step.skipped and self._check_cascade(step, table, definition, change)
-            if step.skipped or wrong_cascade or not self._apply(step, name, table, definition, change):
-                table.rows.leave_out(definition, *change)
-                omitted.add(index)
+        omitted = self._apply_rows(step, name, definition, changes, may_be_cascade)
         if not step.skipped and (reason := lost_values(table, kind)):
             table.conflict(step.gtid, reason)
         if omitted and not step.skipped:
@@ -112,17 +139,44 @@ class RowChanges:
             if hidden_cascades:
                 self._record_cascades(step, name, kind, set())
         if omitted:
-            self._routes.clear()
+            self._forget_routes()
+
+    def _check_table(self, step: Step, name: Name, table: Table, kind: str, route: Route) -> None:
+        """Record the conflicts that a replayed event causes whatever its rows are."""
+        if route.misfit:
+            self._omit_event(step, name, table, route.misfit)
+            for child, _ in self._catalog.children(name) if kind != "insert" else ():
+                if child.rows.has_extra:
+                    child.conflict(step.gtid, f"may remove a row of {name} that is referenced by rows in the copy")
+        elif kind != "delete" and (lost := self._catalog.lost_parents(table)):
+            table.conflict(step.gtid, f"writes rows that may reference rows of {lost[0]} that are not in the copy")
+
+    def _apply_rows(
+        self, step: Step, name: Name, definition: Definition, changes: Iterable[Change], may_be_cascade: bool
+    ) -> set[int]:
+        """Follow the changes of one event, and return the indexes of those that the copy does not get."""
+        table = self._catalog.source[name]
+        omitted = set()
+        for index, change in enumerate(changes):
+            wrong_cascade = may_be_cascade and not step.skipped and self._check_cascade(step, table, definition, change)
+            if step.skipped or wrong_cascade or not self._apply(step, name, table, definition, change):
+                table.rows.leave_out(definition, *change)
+                omitted.add(index)
+        return omitted
 
     def delete_rows(self, step: Step, event: Event, layout: TableMap) -> None:
         """Record a conflict for each table that a delete may affect by cascading through an excluded table.
 
         The foreign keys of excluded tables are unknown, so every delete is assumed to cause such a cascade.
         """
-        if flags_of(event) & CASCADES_LOGGED or layout.schema in SYSTEM_SCHEMAS:
+        if flags_of(event) & CASCADES_LOGGED or layout.schema in SYSTEM_SCHEMAS or not self._catalog.is_partial:
             return
         for child, parent in self._catalog.below_excluded():
             child.conflict(step.gtid, f"may cascade through {parent} to it, which the binary log does not record")
+
+    def _forget_routes(self) -> None:
+        self._routes.clear()
+        self.version += 1
 
     def _route(self, name: Name, layout: TableMap) -> Route:
         catalog, table = self._catalog, self._catalog.find(name)
@@ -151,7 +205,7 @@ class RowChanges:
 
     def _omit_event(self, step: Step, name: Name, table: Table, misfit: str) -> None:
         if not table.frozen:
-            self._routes.clear()
+            self._forget_routes()
         # `table.replaces` means that a name conflict was already recorded for the table's CREATE TABLE statement.
         if not table.replaces:
             table.freeze(step.gtid, f"changes rows, but {misfit}")
@@ -171,7 +225,7 @@ class RowChanges:
             if not deletes:
                 child.rows.changed_anywhere |= set(foreign.columns)
                 child.rows.unknown_missing |= bool(child.source and set(foreign.columns) & set(child.source.key))
-            self._routes.clear()
+            self._forget_routes()
             for name in [name for name, table in self._catalog.copy.items() if table is child]:
                 self._record_cascades(step, name, "delete" if deletes else "update", seen | {child})
 

@@ -45,6 +45,14 @@ class StoredColumns:
             self._values.digests[number] += _digest(step.gtid, event, layout, positions, checksum_bytes)
         return event
 
+    def concerns(self, layout: TableMap) -> bool:
+        """Return whether `follow` needs the events of a table."""
+        name = Name(layout.schema, layout.table)
+        if name in self._in_use:
+            return True
+        table = self._catalog.source.get(name)
+        return bool(table and table.source and _depending_on_time_zone(table.source))
+
     def finish(self) -> None:
         """Record the names that the tables have after the replay."""
         tables = self._catalog.copy.items()

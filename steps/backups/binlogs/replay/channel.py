@@ -79,7 +79,10 @@ def replay(
         for statement in () if feed.applied & plan.gtids else script.before:
             query(connection, statement)
         try:
-            with serve(connection.local_address, version, feed) as source, _channel(host, credentials, source):
+            with (
+                serve(connection.local_address, version, feed.in_batches) as source,
+                _channel(host, credentials, source),
+            ):
                 _wait(connection, source, feed)
         finally:
             feed.ended.set()

@@ -6,6 +6,7 @@ import re
 import struct
 import threading
 import time
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import closing
@@ -13,17 +14,29 @@ from itertools import chain, islice
 from zlib import crc32
 
 from steps.backups.binlogs.archive.documents import Piece
-from steps.backups.binlogs.impact.editor import edit_transaction
+from steps.backups.binlogs.impact.editor import edit_transaction, handling_under
 from steps.backups.binlogs.impact.script import Position, Script
 from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.statements.accounts import parse_account_change
 from steps.backups.binlogs.statements.statement import parse
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS, Selection
 from steps.backups.encryption import Keyring
-from steps.clients.mysql.binlog.events import CHECKSUM_BYTES, HEADER, MAGIC, QUERY, ROTATE, BinlogReader, Event
+from steps.clients.mysql.binlog.events import (
+    CHECKSUM_BYTES,
+    HEADER,
+    MAGIC,
+    QUERY,
+    ROTATE,
+    BinlogReader,
+    Event,
+    Transaction,
+)
 from steps.clients.mysql.binlog.protocol import SERVER_ID
+from steps.clients.mysql.binlog.rows import TableMap
+from steps.clients.mysql.binlog.scanner import Batch, Handling, Scanner, Screen
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.name_pattern import NamePattern
+from steps.clients.mysql.tokens import Name
 
 AHEAD_BYTES = 256 << 20
 """Maximum bytes sent to the replica but not yet applied. This bounds the relay logs on its data volume."""
@@ -52,6 +65,7 @@ class ArchiveFeed:
         self._plan, self._keyring, self._script = plan, keyring, script or Script()
         administrators = (administrator, plan.archive.history.administrator)
         self._accounts = Selection(exclude_users=administrators, operator_accounts=self._script.operator_accounts)
+        self._edited = _edited_transactions(self._script)
         self.applied = GtidSet()
         self.withheld: dict[Gtid, list[str]] = {}
         self.ended = threading.Event()
@@ -61,6 +75,11 @@ class ArchiveFeed:
         return self._plan.gtids - self.applied - GtidSet.of(self.withheld.copy())
 
     def __call__(self, known: GtidSet) -> Iterator[Event | None]:
+        """Yield the events of `in_batches` one by one."""
+        for item in self.in_batches(known):
+            yield from _split(item) if isinstance(item, bytes) else [item]
+
+    def in_batches(self, known: GtidSet) -> Iterator[Event | bytes | None]:
         """Yield the events to send over one replica connection, skipping the transactions in `known`."""
         wanted, output = self._plan.gtids - known, OutputLog()
         sent: deque[tuple[GtidSet, int]] = deque()
@@ -83,15 +102,37 @@ class ArchiveFeed:
                 silent_since = time.monotonic()
                 yield from (*output.next_file(), None)
 
-    def _events(self, piece: Piece, reader: BinlogReader, wanted: GtidSet, output: OutputLog) -> Iterator[Event]:
-        for index, transaction in enumerate(reader.transactions()):
-            if transaction.gtid not in wanted:
-                continue
-            head = list(islice(transaction.events, 2))
-            if not self._withhold(transaction.gtid, reader, head[-1]):
+    def _events(self, piece: Piece, reader: Scanner, wanted: GtidSet, output: OutputLog) -> Iterator[Event | bytes]:
+        for item in reader.scan(self._screen(piece, reader, wanted)):
+            if isinstance(item, Batch):
                 yield from output.continue_from(piece.source, reader)
-                start, events = Position(piece.number, index), chain(head, transaction.events)
-                yield from map(output.rewrite, edit_transaction(self._script, start, events, reader.checksum_bytes))
+                # With rules, an event's SQL text may describe changes that are omitted.
+                yield output.rewrite_batch(item, keeps_text=not self._script.rules)
+            elif isinstance(item, Transaction):
+                yield from self._edit(item, piece, reader, output)
+
+    def _screen(self, piece: Piece, reader: Scanner, wanted: GtidSet) -> Screen:
+        edited = self._edited.get(piece.number, [])
+
+        def handling(table: TableMap) -> Handling:
+            position = Position(piece.number, reader.index)
+            return handling_under(self._script.rule(Name(table.schema, table.table), position))
+
+        return Screen(
+            wanted=wanted & piece.gtids,
+            shown_indexes=edited,
+            handling=handling,
+            version=lambda: bisect_left(edited, reader.index),
+        )
+
+    def _edit(self, transaction: Transaction, piece: Piece, reader: Scanner, output: OutputLog) -> Iterator[Event]:
+        head = list(islice(transaction.events, 2))
+        if self._withhold(transaction.gtid, reader, head[-1]):
+            return
+        yield from output.continue_from(piece.source, reader)
+        start = Position(piece.number, reader.index)
+        events = chain(head, transaction.events)
+        yield from map(output.rewrite, edit_transaction(self._script, start, events, reader.checksum_bytes))
 
     def _withhold(self, gtid: Gtid, reader: BinlogReader, event: Event) -> bool:
         if event.type != QUERY or (sql := reader.statement(event)[1]) == "BEGIN":
@@ -143,11 +184,35 @@ class OutputLog:
         data = header + event.data[HEADER.size : length - checksum_bytes]
         return Event(data + crc32(data).to_bytes(4, "little")[:checksum_bytes])
 
+    def rewrite_batch(self, batch: Batch, keeps_text: bool) -> bytes:
+        """Rewrite ordinary transactions as the next ones in this log. See `Batch.rewritten`."""
+        events = batch.rewritten(SERVER_ID, self._position, keeps_text)
+        self.size += len(events)
+        self._position += len(events)
+        return events
+
     def _rotate(self) -> Event:
         self._file, self._position = self._file + 1, len(MAGIC)
         body = struct.pack("<Q", self._position) + f"archive.{self._file:06d}".encode()
         data = HEADER.pack(0, ROTATE, SERVER_ID, HEADER.size + len(body) + self._checksum_bytes, 0, _ARTIFICIAL) + body
         return Event(data + crc32(data).to_bytes(4, "little")[: self._checksum_bytes])
+
+
+def _edited_transactions(script: Script) -> dict[int, list[int]]:
+    """Return for each piece the ascending indexes of the transactions that have an edit or change a table's rule."""
+    rule_changes = (position for changes in script.rules.values() for position, _ in changes)
+    indexes: dict[int, list[int]] = {}
+    for position in sorted({*script.edits, *rule_changes}):
+        indexes.setdefault(position.piece, []).append(position.transaction)
+    return indexes
+
+
+def _split(events: bytes) -> Iterator[Event]:
+    start = 0
+    while start < len(events):
+        end = start + HEADER.unpack_from(events, start)[3]
+        yield Event(events[start:end])
+        start = end
 
 
 def _with_new_checksum(data: bytes, rest: Iterable[bytes]) -> Iterator[bytes]:

@@ -14,6 +14,7 @@ from socketserver import ThreadingTCPServer
 
 from steps.clients.mysql.binlog.events import CHUNK_BYTES, Event
 from steps.clients.mysql.binlog.protocol import COM_BINLOG_DUMP_GTID, MAX_PACKET, SERVER_ID, parse_dump_request
+from steps.clients.mysql.binlog.scanner import pack_events
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.server_session import (
@@ -29,10 +30,11 @@ from steps.clients.mysql.server_session import (
 PORT = 3307
 """The preferred listening port, which the NetworkPolicies allow. If it is already in use, any free port is used."""
 
-Feed = Callable[[GtidSet], Iterable[Event | None]]
+Feed = Callable[[GtidSet], Iterable[Event | bytes | None]]
 """A function that takes a replica's executed GTID set and returns the events to send.
 
-A None item makes the server flush its output, because the next event may be delayed.
+An item of bytes has the events of a batch. None makes the server flush its output, because the next event may be
+delayed.
 """
 
 
@@ -105,7 +107,10 @@ class _Session(ServerSession):
         self.request.settimeout(None)
         try:
             for event in self.server.feed(known):
-                if event is not None and event.rest:
+                if isinstance(event, bytes):
+                    packets, self.sequence = pack_events(event, self.sequence)
+                    self.output += packets
+                elif event is not None and event.rest:
                     self._queue_long(event)
                 elif event is not None:
                     self.queue(b"\0" + event.data)

@@ -11,8 +11,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from steps.clients.mysql.binlog.events import CHUNK_BYTES, BinlogReader
+from steps.clients.mysql.binlog.events import CHUNK_BYTES
 from steps.clients.mysql.binlog.protocol import COM_BINLOG_DUMP_GTID, MAX_PACKET, dump_request
+from steps.clients.mysql.binlog.scanner import Scanner, unpack_events
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.core.errors import Temporary
@@ -41,9 +42,8 @@ class BinlogStream:
     def __init__(self, sock: socket.socket) -> None:
         self._socket = sock
         self.set_patience(0)
-        self._packets = io.BufferedReader(_Receiver(sock), CHUNK_BYTES)
-        self._left, self._continued = 0, False
-        self.reader = BinlogReader(self._read)
+        packets = io.BufferedReader(_Receiver(sock), CHUNK_BYTES)
+        self.reader = Scanner(io.BufferedReader(_Events(packets), CHUNK_BYTES))
 
     def set_patience(self, timeouts: int) -> None:
         """Set the read timeout, doubling it for each of the `timeouts` that have already occurred.
@@ -60,14 +60,39 @@ class BinlogStream:
         yield
         self._socket.settimeout(before)
 
-    def _read(self, size: int) -> bytes:
-        data = b""
-        while size > self._left:
-            if self._left:
-                data, size = data + self._packets.read(self._left), size - self._left
+
+class _Events(io.RawIOBase):
+    """The contents of the packets, without their headers."""
+
+    def __init__(self, packets: io.BufferedReader[_Receiver]) -> None:
+        self._packets = packets
+        self._position = self._left = 0
+        self._continued = False
+
+    def readable(self) -> bool:
+        return True
+
+    def tell(self) -> int:
+        return self._position
+
+    def readinto(self, buffer: Any) -> int:
+        data = self._next_bytes(len(buffer))
+        buffer[: len(data)] = data
+        self._position += len(data)
+        return len(data)
+
+    def _next_bytes(self, most: int) -> bytes:
+        while not self._left:
+            if not self._continued:
+                events, size = unpack_events(self._packets.peek()[:most])
+                if events:
+                    self._packets.read(size)
+                    return events
+            # The next packet is incomplete, is part of a long event, or reports an error.
             self._begin_packet()
-        self._left -= size
-        return data + self._packets.read(size)
+        data = self._packets.read(min(self._left, most))
+        self._left -= len(data)
+        return data
 
     def _begin_packet(self) -> None:
         length = self._left = int.from_bytes(self._packets.read(4)[:3], "little")
