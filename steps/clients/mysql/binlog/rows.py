@@ -176,7 +176,7 @@ def empty_metadata(code: int) -> bytes:
     return bytes(code not in _FIXED_BYTES)
 
 
-def _width(code: int, metadata: Iterator[int]) -> Width:  # noqa: C901
+def _width(code: int, metadata: Iterator[int]) -> Width:
     """Return the width of a column type, and consume its metadata."""
     if code in (_FLOAT, _DOUBLE):
         return Width(next(metadata))
@@ -192,7 +192,11 @@ def _width(code: int, metadata: Iterator[int]) -> Width:  # noqa: C901
         return Width(prefix=4)
     if code not in (_VARCHAR, _BIT, _DECIMAL, _STRING, _ENUM, _SET):
         return Width(_FIXED_BYTES[code])
-    first, second = next(metadata), next(metadata)
+    return _declared_width(code, next(metadata), next(metadata))
+
+
+def _declared_width(code: int, first: int, second: int) -> Width:
+    """Return the width of a type that has two bytes of metadata."""
     if code == _VARCHAR:
         return Width(prefix=2 if second else 1)
     if code == _BIT:

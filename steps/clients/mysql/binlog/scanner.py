@@ -211,8 +211,12 @@ class _Block:
     def _ask_handling(self, at: int, checksum_bytes: int) -> bool:
         """Ask the screen about the table map at an offset, and return whether Lua can go on."""
         end = at + HEADER.unpack_from(self._data, at)[3]
-        assert self._screen.handling
-        handling = self._screen.handling(read_table_map(Event(self._data[at:end]), checksum_bytes))
+        try:
+            table = read_table_map(Event(self._data[at:end]), checksum_bytes)
+        except IndexError:
+            # The table map is damaged, which the caller finds if it needs this event.
+            return False
+        handling = self._screen.handling(table) if self._screen.handling else Handling.PASS
         if Handling.SHOW in handling:
             # This is not remembered, because a caller often needs only the first transaction of a table.
             return False

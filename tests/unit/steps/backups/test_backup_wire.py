@@ -5,12 +5,16 @@ from __future__ import annotations
 import base64
 import random
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
+from lupa.luajit21 import LuaError
 
 from steps.backups.dump_format import result_set
 from steps.backups.dump_format.result_set import BASE64, ESCAPED, PLAIN, ResultSetReader
 from steps.core.errors import StepError
+from steps.core.lua import run_lua
+from tests.help.guarded_memory import guarded
 
 FULL = (1 << 24) - 1
 END = b"\xfe\x00\x00\x02\x00"
@@ -176,3 +180,47 @@ def test_value_can_end_and_be_cut_at_every_position(kind: int) -> None:
         # The length of the second field is a tab, which must neither be escaped nor be lost.
         rows: list[list[Value]] = [[content, b"123456789"], [content[:size], b"123456789"]]
         assert lines_of(wire(rows), [kind, PLAIN], iter([size, 1000]))[0] == expected(rows, [kind, PLAIN])
+
+
+def fuzz(seed: int, variants: int) -> None:
+    """Parse damaged streams in buffers after which no byte can be read or written."""
+    rng = random.Random(seed)
+    kinds = [rng.choice((ESCAPED, PLAIN, BASE64)) for _ in range(rng.randrange(1, 40))]
+    values = (None, b"", b"\\", b"1" * 9, b"\n" * 17, b"\t" * 57, b"\0" * 251)
+    intact = wire([[rng.choice(values) for _ in kinds] for _ in range(rng.randrange(1, 5))])
+    for _ in range(variants):
+        stream = bytearray(intact[: rng.choice((len(intact), rng.randint(1, len(intact))))])
+        for _ in range(rng.randrange(3)):
+            at = rng.randrange(min(len(stream), rng.choice((6, len(stream)))))
+            stream[at] = rng.choice((0, 1, 251, 252, 253, 254, 255, rng.randrange(256)))
+        feed_guarded(bytes(stream), kinds, rng)
+
+
+def feed_guarded(stream: bytes, kinds: list[int], rng: random.Random) -> None:
+    lua, new_parser = run_lua(Path(result_set.__file__).with_name("rows.lua"))
+    feed, _ = new_parser(lua.table_from(kinds))
+    start = end = 0
+    while end < len(stream):
+        end = min(len(stream), end + rng.choice((1, 7, 300, len(stream))))
+        size = end - start
+        source, source_address = guarded(size + result_set.SLACK)
+        output, output_address = guarded(result_set.MAX_GROWTH * size + result_set.SLACK)
+        source[:size] = stream[start:end]
+        try:
+            used, written, _, _ = feed(source_address, size, output_address, 0)
+        except LuaError:
+            return
+        assert 0 <= used <= size and 0 <= written <= len(output)
+        assert source[:size] == stream[start:end]
+        start += used
+
+
+def test_damaged_streams_stay_within_the_buffers() -> None:
+    for seed in range(10):
+        fuzz(seed, 20)
+
+
+@pytest.mark.soak
+def test_damaged_streams_stay_within_the_buffers_for_many_seeds() -> None:
+    for seed in range(1000, 4000):
+        fuzz(seed, 50)
