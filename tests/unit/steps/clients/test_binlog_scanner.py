@@ -140,6 +140,17 @@ def test_scanner_equals_the_reader_for_many_seeds(first):
     assert all(compare(seed, 30) for seed in range(first, first + 500))
 
 
+def test_no_changed_byte_gets_into_a_batch():
+    log = Log()
+    start = len(log.data)
+    log.add(change("a"))
+    assert assert_scans_alike(log.data, 1000) == log.gtids
+    for at in range(start, len(log.data)):
+        changed = bytearray(log.data)
+        changed[at] ^= 0x10
+        assert assert_scans_alike(bytes(changed), 1000) == []
+
+
 def shown(log, **screen):
     items = new_scanner(log.data, 1 << 20).scan(Screen(**screen))
     return [item.gtid.number for item in items if isinstance(item, Transaction)]
