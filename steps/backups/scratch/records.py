@@ -57,6 +57,7 @@ class VerificationRequest:
         compare_server: The value of the parameter compare-server. Empty for the default.
         rate_limit: MB of rows per second to read on that server, or 0 for no limit.
         cluster_spec: The InnoDBCluster stored in the backup, as JSON. Empty if there is none.
+        base_bytes: Size of the base, if the backup is a differential.
     """
 
     run: str
@@ -94,6 +95,7 @@ class VerificationRequest:
     cluster_spec: str = ""
     from_bucket: str = ""
     from_namespace: str = ""
+    base_bytes: int = 0
 
     @property
     def location(self) -> Location:
@@ -157,6 +159,7 @@ class RestoreResult:
         ended_at: ISO timestamp of the end of the last attempt.
         error: The error message. Empty if the restore succeeded.
         refused: Whether the restore refused to start. A refusal does not mean that the backup is damaged.
+        resumed: Whether the last attempt continued an earlier one, so that its duration covers only part of the work.
     """
 
     started_at: str
@@ -164,6 +167,7 @@ class RestoreResult:
     rows: int = 0
     error: str = ""
     refused: bool = False
+    resumed: bool = False
 
 
 @dataclass(frozen=True)
@@ -280,6 +284,7 @@ class ReplayResult:
         notes: Remarks that do not affect the verdict.
         incomplete: The objects that could not be recovered completely. Empty if there are none.
         comparison: The result of compare=source. None if it was not requested, or the archive is unusable.
+        resumed: Whether the replay continued an earlier attempt or stage, so that `seconds` gives no rate.
     """
 
     transactions: int | None = None
@@ -292,6 +297,7 @@ class ReplayResult:
     notes: tuple[str, ...] = ()
     incomplete: str = ""
     comparison: Comparison | None = None
+    resumed: bool = False
 
 
 def now() -> str:

@@ -45,6 +45,8 @@ class ScratchRecovery:
             StepError: The archive cannot be replayed.
         """
         started = time.monotonic()
+        with self._scratch.session() as connection:
+            resumed = read_recovery(connection) is not None
         plan = self._plan(gtids)
         # Do not fail on objects that cannot be recovered, because the report lists them.
         outputs = self.replay(plan, accept_missing=True)
@@ -55,6 +57,7 @@ class ScratchRecovery:
             last_committed=iso(plan.last.time) if plan.last else "",
             seconds=round(self.result.seconds + time.monotonic() - started, 3),
             incomplete=incomplete or self.result.incomplete,
+            resumed=resumed,
         )
 
     def replay(self, plan: RecoveryPlan, *, accept_missing: bool = False) -> RestoreOutputs:

@@ -26,6 +26,7 @@ from steps.backups.scratch.records import (
     VerificationRequest,
     now,
     parse_record,
+    seconds_between,
 )
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model import client
@@ -204,4 +205,27 @@ def summary(result: Result, report: str) -> dict[str, Any]:
         "sound": result.sound,
         "problems": list(result.problems),
         "comparison": result.comparison.status,
+        "load": _load_timing(result),
+        "replay": _replay_timing(result),
     }
+
+
+def _load_timing(result: Result) -> dict[str, float] | None:
+    restoration = result.restoration
+    # A sound backup counts even with the verdict FAIL, because a restore that exceeds max-rto is a valid measurement.
+    if not (result.sound and result.scratch and restoration) or restoration.resumed:
+        return None
+    return {
+        "bytes": result.order.bytes + result.order.base_bytes,
+        "seconds": seconds_between(restoration.started_at, restoration.ended_at),
+        "startSeconds": seconds_between(result.scratch.requested_at, restoration.started_at),
+    }
+
+
+def _replay_timing(result: Result) -> dict[str, float] | None:
+    replay = result.replay
+    if not result.sound or replay is None or replay.transactions is None:
+        return None
+    if replay.resumed or replay.incomplete:  # It has applied only some of the transactions that it counts.
+        return None
+    return {"transactions": replay.transactions, "seconds": replay.seconds}

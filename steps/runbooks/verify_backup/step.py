@@ -251,6 +251,7 @@ def with_manifest(request: VerificationRequest, manifest: Manifest | str) -> Ver
         rows=rows,
         tables=tables,
         bytes=manifest.size,
+        base_bytes=manifest.base.size if manifest.base else 0,
         files=len(manifest.files),
         server_version=manifest.server_version,
         method=manifest.method,

@@ -221,7 +221,7 @@ def test_timeout_counts_against_a_backup_only_if_mysqld_crashes_with_its_data(
     (tmp_path / "order").write_bytes(record.dump_record(order))
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
     log = "[ERROR] [MY-011906] [InnoDB] Database page corruption on disk"
-    kube = SimpleNamespace(servers=lambda _: [pod], log=lambda *_, **__: log)
+    kube = SimpleNamespace(servers=lambda _: [pod], log=lambda *_, **__: log, find_cluster=lambda _: None)
     monkeypatch.setattr("steps.cluster.model.client.connect", lambda _: kube)
     monkeypatch.setattr("steps.backups.scratch.load.clone_scratch", lambda *_: wait_for_clone(idle_donor(sent=sent)))
     restored = None

@@ -40,8 +40,10 @@ def test_rpo_is_age_of_oldest_unarchived_write_before_the_replay(shop, standalon
     found = check(shop, standalone)
     assert (found.rpo_seconds, found.last_gtid, found.problem) == (0, str(archived), "")
     assert sql(standalone, "TABLE shop.t") == [(1,)]
+    assert not found.resumed
 
     found = check(shop, standalone, live=False)
+    assert found.resumed, "the server already had the transaction, so the duration is not a rate"
     assert (found.rpo_seconds, found.transactions) == (None, 1) and "not compared" in found.notes[0]
 
     times = [datetime.now(UTC)]
