@@ -44,7 +44,9 @@
     tiphys.dev/weekly-backup: >-
       The parameters of an additional weekly backup, such as a [physical one](physical-backups.md). `day` selects the
       weekday.
-    tiphys.dev/verify-backup: The parameters of the weekly [verification](verify.md).
+    tiphys.dev/verify-backup: >-
+      The parameters of the weekly [verification](verify.md). Its `max-rto` also limits the estimated
+      [recovery time](verify.md#recovery-time).
     tiphys.dev/prune-backups: The [retention rules](prune.md), such as `keep-daily=14 keep-monthly=12`.
     tiphys.dev/archive-binlogs: The parameters of the [binlog archiver](binlogs.md), such as `max-lag-seconds=60`.
     tiphys.dev/mirror-backups: The parameters of a [mirror](mirror.md) that follows continuously, such as `to-bucket=offsite`.

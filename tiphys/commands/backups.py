@@ -62,6 +62,7 @@ def list_backups(
     from steps.backups.catalog.origin import cluster_of
     from tiphys.binlogs.status import span_text, span_values
     from tiphys.clients.location import location_of, open_location
+    from tiphys.fleet.recovery_times import estimate_lines, estimate_values, read_estimates
     from tiphys.runs.backups import (
         COLUMNS,
         backup_rows,
@@ -83,6 +84,7 @@ def list_backups(
         finished = [backup for backup in catalog.backups if only in (None, backup.cluster)]
         finished = [backup for backup in finished if from_namespace in (None, backup.namespace)]
         spans = _spans(cluster, location, bucket, finished)
+        estimates = list(read_estimates(bucket, catalog, finished, spans))
 
     def is_selected(name: str) -> bool:
         return only is None or cluster_of(name) == only
@@ -109,14 +111,16 @@ def list_backups(
                 ],
                 "unreadable": unreadable,
                 "bytes": sum(backup.size for backup in finished),
+                "recoveryEstimates": [estimate_values(estimate) for estimate in estimates],
             },
             output,
         )
         return
     if finished:
         click.echo("\n".join(table(backup_rows(catalog, finished, decisions), COLUMNS)))
-        # Scripts read each line below the header as a backup, so the total does not go to stdout.
-        click.echo(total_line(finished), err=True)
+        # Scripts read each line below the header as a backup, so the summary does not go to stdout.
+        recovery_times = [line for estimate in estimates for line in estimate_lines(estimate)]
+        click.echo("\n".join([total_line(finished), *recovery_times]), err=True)
     elif location.parameters:
         click.echo(f"{bucket.url()} has no such backup. Check --from-namespace and s3-prefix.")
     else:

@@ -149,6 +149,7 @@ PANELS = (
         [
             (_gauge("tiphys_backup_rto_seconds"), "{{cluster}} RTO"),
             (_gauge("tiphys_backup_rpo_seconds"), "{{cluster}} RPO"),
+            (f"({_checked('tiphys_cluster_recovery_estimate_seconds')}) >= 0", "{{cluster}} estimated recovery"),
         ],
         "s",
     ),

@@ -257,6 +257,11 @@ METRICS = (
         "verification-failed",
     ),
     _cluster_gauge(
+        "tiphys_cluster_recovery_estimate_seconds",
+        "Estimated duration of a recovery to the present at the last check, in seconds. -1 if unknown.",
+        "recovery-estimate",
+    ),
+    _cluster_gauge(
         "tiphys_cluster_created_timestamp_seconds", "Creation time of the cluster, as a Unix timestamp.", "created"
     ),
     _cluster_gauge(

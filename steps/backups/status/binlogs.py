@@ -42,6 +42,7 @@ class BinlogStatus:
         open_gaps: Gaps in the archive after that backup.
         fork: The fork that started this binlog history, or that ended it if no new history has started yet.
         clock_warning: Describes a commit with a future time, unless `backup` contains it.
+        transactions: Number of archived transactions that `backup` lacks.
     """
 
     history: str
@@ -53,6 +54,7 @@ class BinlogStatus:
     open_gaps: tuple[Gap, ...] = ()
     fork: Fork | None = None
     clock_warning: str = ""
+    transactions: int = 0
 
     @property
     def stale(self) -> bool:
@@ -145,6 +147,7 @@ def binlog_status(extent: Extent, backups: Sequence[Backup], now: datetime) -> B
         open_gaps=tuple(gap for gap in extent.last.gaps if not (backup and gtids_of(backup).contains(gap.gtids))),
         fork=history.ended_by or history.begun_by,
         clock_warning=_clock_warning(extent, backup),
+        transactions=len(extent.last.known - gtids_of(backup)) if backup else 0,
     )
 
 

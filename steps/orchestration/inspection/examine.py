@@ -12,6 +12,7 @@ from steps.backups.status.binlog_checks import read_archiving
 from steps.backups.status.key_checks import check_keys
 from steps.backups.status.last_run import check_last_backup
 from steps.backups.status.max_age import read_backup_limit
+from steps.backups.status.recovery_time import estimate_to_present, max_rto_of
 from steps.backups.status.volume import check_backup_volume
 from steps.cluster.health.accounts import check_accounts
 from steps.cluster.health.application_logins import check_logins
@@ -94,6 +95,8 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
     diagnosis = diagnose(kube, snapshot, login, timeout)
     latest = [] if isinstance(backups, str) else backups.of(cluster, kube.namespace)
     placement = read_placement(kube, snapshot.cluster, snapshot.servers, snapshot.routers)
+    protection = backup_status(resource, backups, read_backup_limit(kube))
+    archiving = read_archiving(resource, backups)
     return Inspection(
         facts=replace(facts, errant=diagnosis.errant),
         diagnosis=diagnosis,
@@ -104,8 +107,8 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         mycnf=snapshot.cluster.mycnf,
         config=config,
         config_error=config_error,
-        protection=backup_status(resource, backups, read_backup_limit(kube)),
-        archiving=read_archiving(resource, backups),
+        protection=protection,
+        archiving=archiving,
         comparison=diagnosis.comparison,
         declaration=[
             *judge_declaration(declarations, snapshot.cluster),
@@ -128,6 +131,8 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         standby=judge_role(resource, time.time()),
         replicas=check_replicas(kube, snapshot, credentials, timeout),
         runs=check_runs(kube, cluster),
+        estimate=estimate_to_present(protection, archiving, backups),
+        max_rto=max_rto_of(resource),
     )
 
 

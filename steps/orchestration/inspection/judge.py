@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from steps.backups.catalog.estimate import RecoveryEstimate
 from steps.backups.status.backups import BackupStatus, judge_backups
 from steps.backups.status.binlog_checks import Archiving, judge_archiving, judge_recovery
+from steps.backups.status.recovery_time import judge_recovery_time
 from steps.cluster.health import config_drift, data, members, placement, routers, servers, storage
 from steps.cluster.health.config_drift import judge_components
 from steps.cluster.health.data import judge_divergence, judge_prepared
@@ -55,6 +57,8 @@ class Inspection:
     sizes: Sequence[Finding] = ()
     runs: Sequence[Finding] = ()
     keys: Sequence[Finding] = ()
+    estimate: RecoveryEstimate | None = None
+    max_rto: int | None = None
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
@@ -120,6 +124,9 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     "protection": lambda inspection: [*inspection.backup_volume, *judge_backups(inspection.protection)],
     "keys": lambda inspection: list(inspection.keys),
     "binlogs": lambda inspection: judge_archiving(inspection.archiving, inspection.protection),
+    "recovery time": lambda inspection: judge_recovery_time(
+        inspection.estimate, inspection.max_rto, inspection.protection
+    ),
     "mirrors": lambda inspection: list(inspection.mirrors),
     "standby": lambda inspection: list(inspection.standby),
     "recovery": lambda inspection: judge_recovery(inspection.servers),

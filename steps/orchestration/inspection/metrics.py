@@ -26,7 +26,7 @@ class Gauge:
 
 def gauges(one: CheckedCluster) -> list[Gauge]:
     """Return a cluster's gauges, omitting unknown values."""
-    return [*_gauges(one), *_session_gauges(one)]
+    return [*_gauges(one), *_backup_gauges(one), *_session_gauges(one)]
 
 
 def _session_gauges(checked: CheckedCluster) -> Iterator[Gauge]:
@@ -42,7 +42,7 @@ def _session_gauges(checked: CheckedCluster) -> Iterator[Gauge]:
     yield Gauge("tiphys_cluster_history_length", "longest history list of a member", values.history_length, labels)
 
 
-def _gauges(checked: CheckedCluster) -> Iterator[Gauge]:  # noqa: C901
+def _gauges(checked: CheckedCluster) -> Iterator[Gauge]:
     facts, cluster_label = checked.inspection.facts, {"cluster": checked.name}
     yield Gauge(
         "tiphys_cluster_health", "cluster health: 0 ok, 1 warning, 2 critical", LEVELS[checked.health], cluster_label
@@ -73,6 +73,10 @@ def _gauges(checked: CheckedCluster) -> Iterator[Gauge]:  # noqa: C901
         if volume.claim_used is not None:
             description = "fraction of the volume claim used by the server's files"
             yield Gauge("tiphys_member_claim_ratio", description, round(volume.claim_used, 4), labels)
+
+
+def _backup_gauges(checked: CheckedCluster) -> Iterator[Gauge]:
+    cluster_label = {"cluster": checked.name}
     if archive := checked.inspection.archiving.status:
         description = "age of the latest point in time in the binlog archive"
         yield Gauge("tiphys_cluster_binlog_lag_seconds", description, archive.lag.total_seconds(), cluster_label)
@@ -81,6 +85,10 @@ def _gauges(checked: CheckedCluster) -> Iterator[Gauge]:  # noqa: C901
         yield Gauge(
             "tiphys_cluster_backup_age_seconds", "age of the newest backup", newest.total_seconds(), cluster_label
         )
+    estimate = checked.inspection.estimate
+    if estimate and estimate.seconds is not None:
+        description = "estimated duration of a recovery to the present"
+        yield Gauge("tiphys_cluster_recovery_estimate_seconds", description, estimate.seconds, cluster_label)
 
 
 def exposition(all_gauges: Sequence[Gauge]) -> str:

@@ -236,6 +236,7 @@ class ClusterMetrics:
         created: Creation time of the cluster as a Unix timestamp, or 0 if it does not exist.
         verified: Unix time of the last PASS of a full verification, with the special values of `backup_timestamp`.
         verification_failed: The same for the last FAIL.
+        recovery_estimate: Estimated seconds for a recovery to the present, or `BACKUP_UNKNOWN`.
     """
 
     cluster: str
@@ -254,6 +255,7 @@ class ClusterMetrics:
     history_length: int = NOT_READ
     verified: int = BACKUP_UNKNOWN
     verification_failed: int = BACKUP_UNKNOWN
+    recovery_estimate: int = BACKUP_UNKNOWN
 
 
 KEYS = tuple(item.name.replace("_", "-") for item in fields(ClusterMetrics))
@@ -276,6 +278,7 @@ def cluster_metrics(examined: Sequence[CheckedCluster], missing: Missing, unchec
             warnings=len(one.of(WARNING)),
             unknown=len(one.of(UNKNOWN)),
             members_online=one.inspection.facts.topology.online,
+            recovery_estimate=_estimated_seconds(one),
             **_backup_values(one.inspection.protection),
             **session_values(one.inspection.diagnosis)._asdict(),
         )
@@ -294,6 +297,11 @@ def cluster_metrics(examined: Sequence[CheckedCluster], missing: Missing, unchec
         entries.append(ClusterMetrics(name, health_level=level, critical=counts[CRITICAL], warnings=counts[WARNING]))
     rows = [dict(zip(KEYS, map(str, asdict(entry).values()), strict=True)) for entry in entries]
     return json.dumps(rows, separators=(",", ":"))
+
+
+def _estimated_seconds(checked: CheckedCluster) -> int:
+    estimate = checked.inspection.estimate
+    return BACKUP_UNKNOWN if estimate is None or estimate.seconds is None else estimate.seconds
 
 
 def _backup_values(status: BackupStatus) -> dict[str, int]:

@@ -108,7 +108,7 @@ class BackupChoice(Generic[Options]):
 
     def show(self, plan: Plan[None]) -> str:
         """Return a plan as text. If the step asks for approval, also record what the approval covers."""
-        lines = [*plan.actions, *(f"Warning: {warning}" for warning in plan.warnings)]
+        lines = [*plan.actions, *plan.details, *(f"Warning: {warning}" for warning in plan.warnings)]
         if not self.asks:
             return "\n".join(lines)
         return self._approval.bind("\n".join([AWAITS_APPROVAL, *lines]), plan.scope or (), plan.may_grow)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from steps.backups.catalog.estimate import estimate_recovery
+from steps.backups.catalog.listing import finished_backups
 from steps.backups.dump_format.manifest import NotADump
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading import state as restore_state
@@ -24,6 +26,7 @@ from steps.clients.mysql.connection import Connection
 from steps.cluster.state.restores.recovery import read_recovery
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import REPLACE_PHASES, Restore
+from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.text import counted, join_names
 from steps.orchestration.frame.change import Plan
@@ -81,7 +84,24 @@ def plan_restore(choice: BackupChoice[Any], target: Target | None) -> Plan[None]
         warnings=plain_data_warnings(name, recovery, is_encrypted=is_encrypted),
         scope=scope,
         may_grow="the number of replayed transactions" if recovery else data.may_grow,
+        details=_estimate(choice, name) if choice.is_read_only else [],
     )
+
+
+def _estimate(choice: BackupChoice[Any], name: str) -> list[str]:
+    """Return the line with the estimated duration of the restore of backup `name`, if an estimate applies."""
+    if choice.options.schemas or choice.options.tables:  # The size of a part of the backup is not in the catalog.
+        return []
+    try:
+        backups = finished_backups(choice.bucket)
+    except StepError as error:  # A named backup can be restored without the catalog.
+        return [f"Estimated time: unknown. {error}"]
+    backup = next((each for each in backups if each.name == name), None)
+    if backup is None:  # Another tool wrote the dump.
+        return []
+    transactions = len(choice.recovery.gtids) if choice.recovery else 0
+    estimate = estimate_recovery(backup, transactions, backups, starts_cluster=choice.resource is None)
+    return [f"Estimated time: {estimate}."]
 
 
 def plan_load(

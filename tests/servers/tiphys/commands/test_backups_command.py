@@ -125,7 +125,11 @@ def test_list_shows_age_verification_and_retention_in_80_columns(s3: Server) -> 
 def test_list_filters_by_cluster(s3: Server) -> None:
     _, out, err = call("list", "-c", "bank")
     assert [line.split()[0] for line in out.splitlines()] == ["NAME", "bank-20261101-013000"]
-    assert err == "Total: 1.2 GB in 1 backup\n"
+    assert err.splitlines() == [
+        "Total: 1.2 GB in 1 backup",
+        "Recovery time of bank: not measured for a dump of this size; verify-backup",
+        "  measures it",
+    ]
     _, out, _ = call("list", "--cluster", "nobody")
     assert "There is no cluster nobody, and no backup of it. These are known: bank, shop." in " ".join(out.split())
 

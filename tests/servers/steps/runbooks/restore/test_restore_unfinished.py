@@ -180,6 +180,7 @@ def test_dry_run_lists_the_changes_and_makes_none(shop):
         "Replace: event `app`.`e`, table `app`.`t`",
         "Remove, because the backup lacks them (tables are moved aside): table `app`.`newer`",
         "Keep: table `app`.`log`",
+        "Estimated time: not measured for a dump of this size.",
     ]
     new = ["cluster=copy", f"backup={name}", "dry-run=true"]
     assert not step(find_backup, shop, *new).goes_on
