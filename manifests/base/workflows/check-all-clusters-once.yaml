@@ -369,6 +369,7 @@ spec:
           - name: history-length
           - name: verified
           - name: verification-failed
+          - name: recovery-estimate
           - name: checked-at
       metrics:
         prometheus:
@@ -478,6 +479,16 @@ spec:
               realtime: false
               value: '{{inputs.parameters.verification-failed}}'
             help: Time of the last FAIL of a backup in the bucket, as a Unix timestamp. 0 if there is none, -1 if unknown.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+          - name: tiphys_cluster_recovery_estimate_seconds
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.recovery-estimate}}'
+            help: Estimated duration of a recovery to the present at the last check, in seconds. -1 if unknown.
             labels:
               - key: cluster_namespace
                 value: '{{workflow.namespace}}'
@@ -593,6 +604,8 @@ spec:
                   value: '{{item.verified}}'
                 - name: verification-failed
                   value: '{{item.verification-failed}}'
+                - name: recovery-estimate
+                  value: '{{item.recovery-estimate}}'
                 - name: checked-at
                   value: '{{=(workflow.outputs?.parameters?.[''checked-at''] ?? '''')}}'
             template: record-metrics

@@ -192,6 +192,17 @@ spec:
           - key: cluster
             value: '{{workflow.parameters.cluster}}'
         when: '{{=status != '''' && (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') != ''''}}'
+      - name: tiphys_cluster_recovery_estimate_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') == '''' ? '''' : fromJSON((workflow.outputs?.parameters?.[''cluster-metrics''] ?? ''''))[0][''recovery-estimate'']}}'
+        help: Estimated duration of a recovery to the present at the last check, in seconds. -1 if unknown.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') != ''''}}'
       - name: tiphys_cluster_created_timestamp_seconds
         gauge:
           realtime: false
