@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from pathlib import Path
+from typing import NoReturn
 
 import mysql.connector
 
@@ -192,22 +193,16 @@ class _Attempt:
         self._server.drop_work_tables()
         remove_leftovers(self._server.connection)
 
-    def _run(self) -> None:  # noqa: C901
-        cluster, request, result, server = self._cluster, self._request, self._result, self._server
-        credentials, wanted = cluster.credentials, request.gtids
-        extent = find_extent(cluster.archives(), cluster.created, self._address, credentials, wanted, request.history)
-        self._extent = extent
+    def _run(self) -> None:
+        cluster = self._cluster
+        request = self._request
+        result = self._result
+        server = self._server
+        self._extent = find_extent(
+            cluster.archives(), cluster.created, self._address, cluster.credentials, request.gtids, request.history
+        )
         server.create_progress_table()
-        added = AddedColumns()
-        while True:
-            position = Log(extent, wanted, self._address, credentials, cluster.keyring)
-            self._selection = TableSelection(server, request.tables)
-            scan = Scan(server, position, self._store, wanted, request.by_column, self._selection, added, self._derived)
-            scan.read()
-            if added.as_expected:
-                break
-            added = AddedColumns(added.found)
-            self._store.clear()
+        scan, position = self._scan()
         self._count_batches(scan)
         if scan.problems:
             raise scan.problems[0]
@@ -226,25 +221,51 @@ class _Attempt:
             raise
         log("undo-planned", rows=result.planned, conflicts=result.conflicts, tables=len(result.tables))
         if result.conflicts and not request.skip_conflicts:
-            orphans = self._store.value("SELECT 1 FROM changes WHERE conflict LIKE 'its parent row is missing%'")
-            harm = "breaking a foreign key" if orphans else "overwriting later changes"
-            problem = f"{counted(result.conflicts, 'row')} cannot be restored without {harm}"
-            if orphans and self._store.value("SELECT 1 FROM changes WHERE touched IS NOT NULL"):
-                problem += " or overwriting later changes"
-            result.lifted_by = {"on_conflict": "skip"}
-            raise Refused.because([f"{problem}. See the report, and set on-conflict=skip to undo the other rows"])
+            self._refuse_conflicts()
         if not (result.planned or result.conflicts or result.undone):
             result.verdict = Verdict.NOTHING_TO_DO
         elif request.apply:
-            if not result.undone:  # Once the run has committed a batch, it finishes the undo.
-                approved_plan.require_covered(result.scope)
-            # Mark the count of undone rows as uncertain until the binlog is reread, in case a COMMIT goes unconfirmed.
-            result.uncounted = True
-            self._apply()
-            scan.read_new_batches()
-            self._count_batches(scan)
-            is_incomplete = result.conflicts or result.problem or result.missing_cascades
-            result.verdict = Verdict.INCOMPLETE if is_incomplete else Verdict.UNDONE
+            self._apply_and_confirm(scan)
+
+    def _scan(self) -> tuple[Scan, Log]:
+        """Read the binlog, and read it again if it adds other columns than the scan had assumed."""
+        cluster = self._cluster
+        request = self._request
+        server = self._server
+        wanted = request.gtids
+        added = AddedColumns()
+        while True:
+            position = Log(self._extent, wanted, self._address, cluster.credentials, cluster.keyring)
+            self._selection = TableSelection(server, request.tables)
+            scan = Scan(server, position, self._store, wanted, request.by_column, self._selection, added, self._derived)
+            scan.read()
+            if added.as_expected:
+                return scan, position
+            added = AddedColumns(added.found)
+            self._store.clear()
+
+    def _refuse_conflicts(self) -> NoReturn:
+        result = self._result
+        orphans = self._store.value("SELECT 1 FROM changes WHERE conflict LIKE 'its parent row is missing%'")
+        harm = "breaking a foreign key" if orphans else "overwriting later changes"
+        problem = f"{counted(result.conflicts, 'row')} cannot be restored without {harm}"
+        if orphans and self._store.value("SELECT 1 FROM changes WHERE touched IS NOT NULL"):
+            problem += " or overwriting later changes"
+        result.lifted_by = {"on_conflict": "skip"}
+        raise Refused.because([f"{problem}. See the report, and set on-conflict=skip to undo the other rows"])
+
+    def _apply_and_confirm(self, scan: Scan) -> None:
+        """Apply the plan, and count the committed batches in the binlog."""
+        result = self._result
+        if not result.undone:  # Once the run has committed a batch, it finishes the undo.
+            approved_plan.require_covered(result.scope)
+        # Mark the count of undone rows as uncertain until the binlog is reread, in case a COMMIT goes unconfirmed.
+        result.uncounted = True
+        self._apply()
+        scan.read_new_batches()
+        self._count_batches(scan)
+        is_incomplete = result.conflicts or result.problem or result.missing_cascades
+        result.verdict = Verdict.INCOMPLETE if is_incomplete else Verdict.UNDONE
 
     def _note_cascades(self, children: list[str]) -> None:
         if not children:

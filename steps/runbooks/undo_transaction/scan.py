@@ -5,7 +5,7 @@ Transactions that cannot be undone exactly are refused.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import closing
 from dataclasses import dataclass
 from datetime import datetime
@@ -47,7 +47,7 @@ from steps.runbooks.undo_transaction.alterations import (
 )
 from steps.runbooks.undo_transaction.cascades import CascadeFinder, DerivedChanges
 from steps.runbooks.undo_transaction.column_level import ColumnRules
-from steps.runbooks.undo_transaction.definitions import read_definition
+from steps.runbooks.undo_transaction.definitions import Column, Definition, read_definition
 from steps.runbooks.undo_transaction.images import bitmap, full_image, rows_of, split_images, whole_event
 from steps.runbooks.undo_transaction.online_changes import is_shadow_of, refuse_online_change
 from steps.runbooks.undo_transaction.selection import TableSelection
@@ -324,7 +324,7 @@ class Scan:
         if self._cascades_unknown and drops_key:
             cannot_undo(f"{gtid} dropped a constraint of {names[0]}, which may have had cascades that were not logged")
 
-    def _table(self, gtid: Gtid, event: Event, layout: TableMap, checksum: int) -> Table:  # noqa: C901
+    def _table(self, gtid: Gtid, event: Event, layout: TableMap, checksum: int) -> Table:
         name = Name(layout.schema, layout.table)
         if table := self._tables.get(name):
             if gtid in self._wanted and table.altered and len(self._added.pending(name)) != len(table.added):
@@ -334,28 +334,14 @@ class Scan:
         if name.schema in SYSTEM_SCHEMAS:
             raise Refused.because([f"{gtid} changes {name}, which belongs to the server, the operator or Tiphys"])
         pending = self._added.pending(name)
-        definition = read_definition(self._server, name)
-        if definition is None:
-            cannot_undo(f"{name} was dropped or renamed since")
-        if definition.key is None or definition.engine != "InnoDB":
-            cannot_undo(f"{name} is not an InnoDB table with a primary key")
-        if layout.columns is None:
-            cannot_undo(f"{name} has a column of an unknown type")
-        if any(column.name == "FTS_DOC_ID" for column in definition.columns):
-            cannot_undo(f"{name} has the column FTS_DOC_ID, whose values InnoDB does not allow to be used again")
+        definition = _require_supported(name, read_definition(self._server, name), layout)
         live_columns = definition.columns
-        added = [column for column in live_columns if column.name.lower() in pending]
-        if len(added) != len(pending):
-            cannot_undo(f"{name} was altered since: a column was added and then dropped or renamed")
-        for column in added:
-            if problem := problem_with_added(definition, column):
-                cannot_undo(problem)
-        definition = without_columns(definition, added)
+        definition = without_columns(definition, _added_columns(name, definition, pending))
         if len(layout.types) < len(definition.columns):
             cannot_undo(f"{name} was altered since: it has more columns than in {gtid}")
         if any(index.unique and " array)" in part.expression for index in definition.indexes for part in index.parts):
             cannot_undo(f"{name} has a unique multi-valued index, which cannot be checked for conflicts")
-        rules = ColumnRules(definition, layout.columns) if self._by_column else None
+        rules = ColumnRules(definition, layout.columns or ()) if self._by_column else None
         map_body = event_body(event, checksum)[6:]
         table = Table(len(self._tables), definition, layout, map_body, live_columns=live_columns, rules=rules)
         self._tables[name] = table
@@ -429,7 +415,7 @@ class Scan:
             return [(None, after, None) for after in images]
         return [(before, after, None) for before, after in zip(images[::2], images[1::2], strict=True)]
 
-    def _note_other(  # noqa: C901
+    def _note_other(
         self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int, batch: Batch | None
     ) -> None:
         """Record the keys of the rows that were changed by a transaction that is not being undone."""
@@ -442,10 +428,8 @@ class Scan:
             for row in self._read_rows(gtid, table, event, layout, checksum):
                 if complete and not row.diffs:
                     images += filter(None, _row_change(table, row)[:2])
-                    continue
-                for image in (row.before or {}, (row.before or {}) | (row.after or {})):
-                    if image.keys() >= set(table.key.positions):
-                        keys.add(table.key.of_values(image))
+                else:
+                    keys.update(_keys_of_partial_row(table, row))
         if table.rules and ROW_EVENTS[event.type] == "update":
             for (key, before), (new_key, after) in zip(images[::2], images[1::2], strict=True):
                 if key != new_key or (self._store.may_have(key) and not self._store.rebase(table, key, before, after)):
@@ -459,10 +443,42 @@ class Scan:
             self._store.touch(table, keys, str(gtid))
 
 
+def _require_supported(name: Name, definition: Definition | None, layout: TableMap) -> Definition:
+    """Return the live definition of a table, or refuse if its rows cannot be restored."""
+    if definition is None:
+        cannot_undo(f"{name} was dropped or renamed since")
+    if definition.key is None or definition.engine != "InnoDB":
+        cannot_undo(f"{name} is not an InnoDB table with a primary key")
+    if layout.columns is None:
+        cannot_undo(f"{name} has a column of an unknown type")
+    if any(column.name == "FTS_DOC_ID" for column in definition.columns):
+        cannot_undo(f"{name} has the column FTS_DOC_ID, whose values InnoDB does not allow to be used again")
+    return definition
+
+
+def _added_columns(name: Name, definition: Definition, pending: Collection[str]) -> list[Column]:
+    """Return the columns that later DDL has added, or refuse if one of them prevents the undo."""
+    added = [column for column in definition.columns if column.name.lower() in pending]
+    if len(added) != len(pending):
+        cannot_undo(f"{name} was altered since: a column was added and then dropped or renamed")
+    for column in added:
+        if problem := problem_with_added(definition, column):
+            cannot_undo(problem)
+    return added
+
+
 def _is_as_logged(table: Table, layout: TableMap) -> bool:
     """Return whether an event has the same columns as the first change to its table."""
     # An added column can take the place of the hidden column of a dropped functional index.
     return layout == table.layout and not (table.altered and len(table.live_columns) > len(table.definition.columns))
+
+
+def _keys_of_partial_row(table: Table, row: Row) -> Iterator[bytes]:
+    """Yield a row's key before and after its change, as far as its incomplete images have the key's columns."""
+    before = row.before or {}
+    for image in (before, before | (row.after or {})):
+        if image.keys() >= set(table.key.positions):
+            yield table.key.of_values(image)
 
 
 def _note_alteration(gtid: Gtid, table: Table, alteration: Alteration) -> None:
