@@ -34,6 +34,7 @@ from steps.clients.mysql.binlog.rows import (
     TableMap,
     read_table_map,
 )
+from steps.clients.mysql.binlog.scanner import Handling, Screen
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.cluster.state.work_tables import SCHEMA, WORK_TABLE
@@ -174,24 +175,47 @@ class Scan:
         self._read_to_present()
 
     def _read_to_present(self) -> None:
-        with closing(self._log.read_until(self._server.executed())) as transactions:
-            for transaction, reader in transactions:
+        screen = Screen(shown=self._wanted, handling=self._handling, version=self._version)
+        with closing(self._log.scan_until(self._server.executed(), screen)) as items:
+            for item, reader in items:
                 self._server.keep_alive()
-                if transaction.gtid in self._wanted:
-                    self.committed = [*self.committed[:1], transaction.committed]
+                if isinstance(item, Transaction):
+                    self._follow(item, reader.checksum_bytes)
                 elif not self.committed:
-                    self._skipped.append(transaction.gtid)
-                    # A server's binlog file can have millions of transactions before the first wanted one.
-                    if len(self._skipped) >= 10_000:
-                        self._earlier, self._skipped = self._earlier | GtidSet.of(self._skipped), []
-                    continue
-                if self._skipped:
-                    self._earlier, self._skipped = self._earlier | GtidSet.of(self._skipped), []
-                try:
-                    self._read_transaction(transaction, reader.checksum_bytes)
-                except Refused as error:
-                    self.problems.append(error)
-                    self._only_batches = True
+                    self._earlier |= item.gtids
+
+    def _handling(self, layout: TableMap) -> Handling:
+        """Return whether `_read_row_event` needs a table's rows in a transaction that is not wanted."""
+        if not self.committed:
+            # Changes before the first wanted transaction cannot conflict with its undo.
+            return Handling.PASS
+        may_be_undo = layout.schema == SCHEMA
+        is_tracked = Name(layout.schema, layout.table) in self._tables
+        return Handling.SHOW if may_be_undo or is_tracked else Handling.PASS
+
+    def _version(self) -> object:
+        return bool(self.committed), len(self._tables)
+
+    def _follow(self, transaction: Transaction, checksum: int) -> None:
+        if transaction.gtid in self._wanted:
+            self.committed = [*self.committed[:1], transaction.committed]
+        elif not self.committed:
+            self._skipped.append(transaction.gtid)
+            # A server's binlog file can have millions of transactions before the first wanted one.
+            if len(self._skipped) >= 10_000:
+                self._merge_skipped()
+            return
+        if self._skipped:
+            self._merge_skipped()
+        try:
+            self._read_transaction(transaction, checksum)
+        except Refused as error:
+            self.problems.append(error)
+            self._only_batches = True
+
+    def _merge_skipped(self) -> None:
+        self._earlier |= GtidSet.of(self._skipped)
+        self._skipped = []
 
     def _read_transaction(self, transaction: Transaction, checksum: int) -> None:
         is_wanted = transaction.gtid in self._wanted

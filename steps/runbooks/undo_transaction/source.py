@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
+from dataclasses import replace
 from datetime import datetime
+from typing import TypeVar
 
 from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.prefetch import open_pieces
@@ -12,15 +14,18 @@ from steps.backups.binlogs.commits import read_commits
 from steps.backups.binlogs.lineage import why_not_following
 from steps.backups.binlogs.members import MemberLog, read_logs
 from steps.backups.encryption import Keyring
-from steps.clients.mysql.binlog.events import BinlogReader, Transaction
+from steps.clients.mysql.binlog.events import BinlogReader, Event, Transaction
 from steps.clients.mysql.binlog.files import LIVE_HISTORY, start_of_file
 from steps.clients.mysql.binlog.recent_commits import latest
+from steps.clients.mysql.binlog.scanner import Batch, Scanner, Screen
 from steps.clients.mysql.binlog.stream import follow
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
-from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.core.errors import Refused, Temporary
 
 Transactions = Generator[tuple[Transaction, BinlogReader], None, None]
+_Item = TypeVar("_Item", bound=Batch | Transaction)
+_Items = Generator[tuple[_Item, BinlogReader], None, None]
 CONFIRMED_GTIDS = 1000
 """Number of archived transactions at the end of a GTID range that are compared with the primary's."""
 
@@ -126,37 +131,57 @@ class Log:
 
     def read_until(self, executed: GtidSet) -> Transactions:
         """Yield the transactions after the cursor, until all of `executed` has been read."""
+        return self._read(executed, Scanner.transactions)
+
+    def scan_until(self, executed: GtidSet, screen: Screen) -> _Items[Batch | Transaction]:
+        """Like `read_until`, but yield the ordinary transactions that `screen` does not show in batches."""
+        # Commit times are compared only for single transactions, and only for those to undo.
+        screen = replace(screen, shown=screen.shown | self._wanted)
+        return self._read(
+            executed, lambda reader: (item for item in reader.scan(screen) if not isinstance(item, Event))
+        )
+
+    def _read(self, executed: GtidSet, items_of: Callable[[Scanner], Iterator[_Item]]) -> _Items[_Item]:
         if self._extent and self._pieces:
-            archived = self._extent.last.known - self.known
-            logs = read_logs({"the primary": self._address}, self._credentials)
-            if not logs:
-                raise Temporary("The primary does not respond.")
-            on_primary = read_commits(logs[0], self._credentials, latest(self._wanted & archived, CONFIRMED_GTIDS))
-            with closing(open_pieces(self._extent.archive, self._pieces, archived, self._keyring)) as pieces:
-                for _, reader in pieces:
-                    for transaction in reader.transactions():
-                        # The archiver may have read a member whose GTIDs were shifted at the time.
-                        if on_primary.get(transaction.gtid, transaction.committed) != transaction.committed:
-                            problem = f"the archive and the primary have different transactions as {transaction.gtid}"
-                            raise Refused.because([f"{problem}. Use recover-table with a time"])
-                        yield transaction, reader
-                    self._remember(reader)
-            self._pieces, self.known = range(0), self._extent.last.known
+            yield from self._read_archive(self._extent, items_of)
         missing = executed - self.known
         if not (remaining := len(missing)):
             return
         # The stream can also contain transactions that were committed after `executed` was read.
         # Collect the GTIDs of newly committed transactions, so that the cursor's position (`known`) includes them.
-        extra = []
+        extra: list[Gtid] = []
         with follow(self._address, self._credentials, self.known) as stream, stream.long_timeout():
-            for transaction in stream.reader.transactions():
-                yield transaction, stream.reader
-                if transaction.gtid not in missing:
-                    extra.append(transaction.gtid)
-                elif not (remaining := remaining - 1):
+            for item in items_of(stream.reader):
+                yield item, stream.reader
+                if isinstance(item, Batch):
+                    extra += item.gtids - missing
+                    remaining -= len(item.gtids & missing)
+                elif item.gtid in missing:
+                    remaining -= 1
+                else:
+                    extra.append(item.gtid)
+                if not remaining:
                     break
             self._remember(stream.reader)
         self.known |= missing | GtidSet.of(extra)
+
+    def _read_archive(self, extent: Extent, items_of: Callable[[Scanner], Iterator[_Item]]) -> _Items[_Item]:
+        archived = extent.last.known - self.known
+        logs = read_logs({"the primary": self._address}, self._credentials)
+        if not logs:
+            raise Temporary("The primary does not respond.")
+        on_primary = read_commits(logs[0], self._credentials, latest(self._wanted & archived, CONFIRMED_GTIDS))
+        with closing(open_pieces(extent.archive, self._pieces, archived, self._keyring)) as pieces:
+            for _, reader in pieces:
+                for item in items_of(reader):
+                    # The archiver may have read a member whose GTIDs were shifted at the time.
+                    if isinstance(item, Transaction) and on_primary.get(item.gtid, item.committed) != item.committed:
+                        problem = f"the archive and the primary have different transactions as {item.gtid}"
+                        raise Refused.because([f"{problem}. Use recover-table with a time"])
+                    yield item, reader
+                self._remember(reader)
+        self._pieces = range(0)
+        self.known = extent.last.known
 
     def _remember(self, reader: BinlogReader) -> None:
         self.format_description, self.checksum_bytes = reader.format_description, reader.checksum_bytes

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from datetime import timedelta
 from itertools import takewhile
 from types import SimpleNamespace
+from unittest import mock
 from zlib import crc32
 
 import pytest
@@ -155,3 +156,17 @@ def damaged(log, random, has_checksums):
     if has_checksums and random.random() < 0.8:
         event[-4:] = crc32(event[:-4]).to_bytes(4, "little")
     return before + bytes(event) + after
+
+
+def same_without_scanner(action, owner, name):
+    """Assert that an action's result does not depend on the scanner.
+
+    Returns the result, and how often the function `name` of `owner` was called with and without the scanner.
+    """
+    with mock.patch.object(owner, name, autospec=True, side_effect=getattr(owner, name)) as function:
+        result = action()
+        calls = function.call_count
+        function.reset_mock()
+        with without_luajit():
+            assert action() == result
+        return result, calls, function.call_count

@@ -10,9 +10,11 @@ from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.binlogs.commits import read_commits
 from steps.cluster.state.join_guard import STATEMENT
 from steps.core.errors import Temporary
+from steps.runbooks.undo_transaction.scan import Scan
 from steps.runbooks.undo_transaction.source import Log
 from tests.help.backups.binlogs import purge, sql
 from tests.help.mysql.group import ROOT
+from tests.help.mysql.scanning import same_without_scanner
 from tests.help.runbooks.undo import run_undo
 from tests.help.runbooks.undo_cases import ITEMS
 
@@ -77,3 +79,38 @@ def test_archived_gtid_is_refused_if_the_primary_committed_it_at_another_time(so
         f"{Log.__module__}.read_commits", lambda *args: dict.fromkeys(read_commits(*args), datetime.now(UTC))
     )
     assert f"different transactions as {gtids}" in run_undo(source, gtids).problem
+
+
+@pytest.mark.quick_cases("primary")
+@pytest.mark.parametrize("read_from", ["primary", "archive"])
+def test_conflicts_are_found_among_transactions_that_python_does_not_read(source, read_from):
+    source.commit("USE app", *ITEMS, "CREATE TABLE second LIKE t", "CREATE TABLE busy LIKE t")
+    source.commit("INSERT INTO app.second TABLE app.t", "INSERT INTO app.busy TABLE app.t")
+
+    def traffic(*tables):
+        source.commit(*(f"UPDATE app.{table} SET u = u + 10 WHERE id = 4" for table in tables * 20))
+
+    traffic("t", "second", "busy")
+    gtids = source.commit("UPDATE app.t SET v = 'wrong' WHERE id < 4")
+    traffic("second", "busy")
+    source.commit("UPDATE app.t SET v = 'later' WHERE id = 1")
+    # The scan has passed over this table so far, and must track it from here on.
+    gtids |= source.commit("UPDATE app.second SET v = 'wrong' WHERE id < 4")
+    traffic("busy")
+    source.commit("BEGIN", "DELETE FROM app.busy WHERE id = 1", "UPDATE app.second SET v = '' WHERE id = 2", "COMMIT")
+    # A row that has its wrong value again is a conflict only by its logged changes.
+    source.commit("UPDATE app.second SET v = 'wrong' WHERE id = 2")
+    source.commit("SET binlog_transaction_compression = ON", "UPDATE app.t SET v = 'later' WHERE id = 3")
+    traffic("busy")
+    if read_from == "archive":
+        source.catch_up()
+
+    def plan():
+        result = run_undo(source, gtids, apply=False, by_column=True, skip_conflicts=True)
+        return result, result.lines
+
+    (result, _), calls, all_calls = same_without_scanner(plan, Scan, "_follow")
+    assert set(result.listed) == {("app.t", "id=1"), ("app.t", "id=3"), ("app.second", "id=2")}
+    assert calls * 4 < all_calls
+    done = run_undo(source, gtids, skip_conflicts=True)
+    assert (done.verdict, done.undone) == ("incomplete", 3)
