@@ -6,7 +6,7 @@ import sys
 from collections.abc import Generator, Iterator
 from dataclasses import dataclass
 from itertools import islice
-from typing import Any
+from typing import Any, NamedTuple
 
 from steps.backups.binlogs.archive.documents import Piece
 from steps.clients.mysql.binlog.events import FORMAT_DESCRIPTION, Event, Transaction
@@ -59,9 +59,9 @@ def _cut(address: str, credentials: Credentials, known: GtidSet, missing: GtidSe
     gtids: list[Gtid] = []
     file = size = 0
     with follow(address, credentials, known) as stream, stream.long_timeout():
-        for item in stream.reader:
+        for item in _with_sizes(stream.reader):
             starts_file = isinstance(item, Event) and item.type == FORMAT_DESCRIPTION
-            if isinstance(item, Transaction):
+            if isinstance(item, _Sized):
                 gtids.append(item.gtid)
                 size += item.size
                 remaining -= item.gtid in missing
@@ -71,6 +71,23 @@ def _cut(address: str, credentials: Credentials, known: GtidSet, missing: GtidSe
             if not remaining:
                 return
             file += starts_file
+
+
+class _Sized(NamedTuple):
+    gtid: Gtid
+    size: int
+
+
+def _with_sizes(reader: Scanner) -> Iterator[_Sized | Event]:
+    """Yield each transaction's GTID and size, and the events between them. In a batch, the size is the average."""
+    for item in reader.scan(Screen()):
+        if isinstance(item, Batch):
+            size = len(item.data) // len(item.numbers)
+            yield from (_Sized(Gtid(item.source, number), size) for number in item.numbers)
+        elif isinstance(item, Transaction):
+            yield _Sized(item.gtid, item.size)
+        else:
+            yield item
 
 
 class _PieceReader(Scanner):
