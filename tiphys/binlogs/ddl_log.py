@@ -17,6 +17,7 @@ from steps.backups.encryption import Keyring
 from steps.clients.mysql.binlog.events import CHUNK_BYTES, QUERY, BinlogReader, Transaction
 from steps.clients.mysql.binlog.payload import plain_events
 from steps.clients.mysql.gtid import Gtid, GtidSet
+from tiphys.binlogs.screening import STATEMENTS
 
 _VERBS = (b"alter", b"create", b"drop", b"rename")
 _MAX_PIECES_AHEAD = 256
@@ -103,9 +104,10 @@ class DdlLog:
     def _statements(self, item: Fetched) -> Iterator[Ddl]:
         piece = item.piece
         with open_piece(self.extent.archive.bucket, piece, self._keyring_for(piece), item.content) as reader:
-            for position, transaction in enumerate(reader.transactions()):
-                for query in ddl_in(transaction, reader):
-                    yield Ddl(Place(piece.number, position, transaction.gtid), query)
+            for found in reader.scan(STATEMENTS):
+                if isinstance(found, Transaction):
+                    for query in ddl_in(found, reader):
+                        yield Ddl(Place(piece.number, reader.index, found.gtid), query)
 
 
 def ddl_in(transaction: Transaction, reader: BinlogReader) -> Iterator[Query]:

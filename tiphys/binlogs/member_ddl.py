@@ -10,6 +10,7 @@ from steps.clients.mysql.tokens import Name
 from tiphys.binlogs.ddl_log import Ddl, Place, Stretch, ddl_in
 from tiphys.binlogs.live import show_create_table
 from tiphys.binlogs.members import Member
+from tiphys.binlogs.screening import Passed, statements_of
 
 
 class _Logged(NamedTuple):
@@ -56,9 +57,9 @@ class MemberDdl:
 
     def _read(self, known: GtidSet, until: GtidSet) -> list[_Logged]:
         found, recent = [], []
-        for transaction, reader in self._member.read(known, until):
+        for transaction, reader in self._member.select(known, until, statements_of):
             recent.append(transaction.gtid)
-            queries = list(ddl_in(transaction, reader))
+            queries = [] if isinstance(transaction, Passed) else list(ddl_in(transaction, reader))
             if queries or len(recent) >= 10_000:
                 known, recent = known | GtidSet.of(recent), []
                 found += [_Logged(Ddl(Place(0, len(known), transaction.gtid), query), known) for query in queries]

@@ -6,9 +6,11 @@ from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager
 from datetime import datetime, timedelta
 from functools import cached_property
+from typing import TypeVar
 
 from steps.clients.mysql.binlog.events import BinlogReader, Transaction
 from steps.clients.mysql.binlog.files import start_of_file
+from steps.clients.mysql.binlog.scanner import Scanner
 from steps.clients.mysql.binlog.stream import request_binlog
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
@@ -18,12 +20,14 @@ from steps.cluster.model.resource import Cluster as InnoDBCluster
 from steps.cluster.state.topology import query_view
 from steps.core.errors import StepError
 from steps.core.timestamps import EPOCH
+from tiphys.binlogs.screening import Passed
 from tiphys.clients.cluster import Cluster
 from tiphys.clients.mysql_login import root_login
 from tiphys.clients.port_forward import LOOPBACK, forward
 from tiphys.errors import Forbidden, ToolError
 
 CATCH_UP_SECONDS = 2
+_Item = TypeVar("_Item", bound=Transaction | Passed)
 _STATE_SQL = (
     "SELECT @@global.gtid_executed, @@global.gtid_purged, TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))"
 )
@@ -55,6 +59,12 @@ class Member:
 
     def read(self, after: GtidSet, until: GtidSet) -> Generator[tuple[Transaction, BinlogReader], None, None]:
         """Yield the transactions that are in `until` but not in `after`."""
+        return self.select(after, until, Scanner.transactions)
+
+    def select(
+        self, after: GtidSet, until: GtidSet, items_of: Callable[[Scanner], Iterator[_Item]]
+    ) -> Generator[tuple[_Item, BinlogReader], None, None]:
+        """Like `read`, with a function that yields an item for each transaction of a log."""
         missing = until - after
         if not (remaining := len(missing)):
             return
@@ -63,7 +73,7 @@ class Member:
             query(connection, "SET net_write_timeout = 3600")
             stream = request_binlog(connection, after, wait=False)
             with stream.long_timeout():
-                for transaction in stream.reader.transactions():
+                for transaction in items_of(stream.reader):
                     if transaction.gtid in missing:
                         yield transaction, stream.reader
                         if not (remaining := remaining - 1):

@@ -23,6 +23,7 @@ from steps.backups.binlogs.archive.prefetch import fetch_pieces
 from steps.backups.binlogs.time_search import TimeSearch
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.encryption import Keyring
+from steps.clients.mysql.binlog.scanner import Screen
 from steps.clients.mysql.gtid import Gtid
 from steps.clients.mysql.tokens import Name
 from steps.clients.s3.bucket import Bucket
@@ -32,6 +33,7 @@ from tiphys.binlogs.definitions import Definitions
 from tiphys.binlogs.filters import ROW_KINDS
 from tiphys.binlogs.live import LiveServer
 from tiphys.binlogs.row_search import LayoutFinder, RowSearch
+from tiphys.binlogs.screening import Passed, screened
 from tiphys.binlogs.summary import Summary, summarize
 from tiphys.binlogs.table_layout import Layout
 from tiphys.binlogs.window import Window
@@ -127,26 +129,39 @@ class ArchiveReader:
             if committed is None or committed <= _latest_date(extent)
         )
 
-    def search(self, window: Window, found: Callable[[Summary], None], rows: RowSearch | None = None) -> None:
+    def search(
+        self,
+        window: Window,
+        found: Callable[[Summary], None],
+        rows: RowSearch | None = None,
+        screen: Screen | None = None,
+    ) -> None:
         """Call `found` with the summary of each transaction in a time range, in commit order.
 
-        If `rows` is given, it receives each transaction's row events before `found` is called.
+        If `rows` is given, it receives each transaction's row events before `found` is called. If `screen` is
+        given, the ordinary transactions that it does not show may be left out.
         """
         expected = None
         for archive, (piece, content) in self._pieces(window):
-            keyring, history = self._keyring_for(piece), archive.history.id
+            keyring = self._keyring_for(piece)
+            history = archive.history.id
+            count = len(piece.gtids)
             with _collecting_damage(self.damage), open_piece(archive.bucket, piece, keyring, content) as reader:
-                for position, transaction in enumerate(reader.transactions()):
+                for position, transaction in enumerate(screened(reader, window, screen)):
                     if not window.begin <= transaction.committed <= window.end:
                         expected = None
                         continue
+                    follows = expected in ((history, piece.number, position > 0), (history, piece.number - 1, False))
+                    if rows and not follows:
+                        # Discard the cached table layouts, because DDL may have run since they were read.
+                        rows.forget_layouts()
+                    is_last = position + 1 == count
+                    if isinstance(transaction, Passed):
+                        expected = (history, piece.number, not is_last)
+                        continue
                     if rows:
-                        if expected not in ((history, piece.number, position > 0), (history, piece.number - 1, False)):
-                            # Discard the cached table layouts, because DDL may have run since they were read.
-                            rows.forget_layouts()
                         rows.begin(partial(self._layout, archive), Place(piece.number, position, transaction.gtid))
                     found(summary := summarize(transaction, reader, history, rows))
-                    is_last = position + 1 == len(piece.gtids)
                     expected = None if has_ddl(summary) else (history, piece.number, not is_last)
 
     def transaction(self, gtid: Gtid, rows: RowSearch, history: str | None = None) -> Summary:

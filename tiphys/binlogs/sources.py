@@ -6,13 +6,14 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from datetime import UTC, datetime, timedelta
-from functools import cached_property
+from functools import cached_property, partial
 
 import click
 
 from steps.backups.binlogs.archive.commit_times import DISORDER, is_ahead
 from steps.backups.mirror.location import Location
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
+from steps.clients.mysql.binlog.scanner import Screen
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.cluster.model.labels import BINLOGS_LABEL
@@ -27,6 +28,7 @@ from tiphys.binlogs.member_ddl import MemberDdl
 from tiphys.binlogs.members import Member, choose, online_members
 from tiphys.binlogs.reading import ArchiveReader, has_ddl
 from tiphys.binlogs.row_search import LayoutFinder, RowSearch
+from tiphys.binlogs.screening import Passed, screened
 from tiphys.binlogs.summary import Summary, summarize
 from tiphys.binlogs.table_layout import Layout
 from tiphys.binlogs.window import Window
@@ -102,10 +104,13 @@ class Sources:
     def _note_problem(self, error: ToolError) -> None:
         self._cluster_problem = f"The cluster's own binlogs cannot be read: {error.message}"
 
-    def search(self, window: Window, found: Callable[[Summary], None], rows: RowSearch | None) -> list[str]:
+    def search(
+        self, window: Window, found: Callable[[Summary], None], rows: RowSearch | None, screen: Screen | None = None
+    ) -> list[str]:
         """Call `found` with the summary of each transaction in a time range, and return warnings.
 
-        If `rows` is given, it receives each transaction's row events before `found` is called.
+        If `rows` is given, it receives each transaction's row events before `found` is called. If `screen` is
+        given, the ordinary transactions that it does not show may be left out.
         """
         archive, begin, end = self._archive, window.begin, window.end
         if archive:
@@ -114,16 +119,16 @@ class Sources:
         if begin > end or not self._members:
             assert archive
             warnings = archive.warnings(window)
-            archive.search(window, found, rows)
+            archive.search(window, found, rows, screen)
             warnings += archive.disorder
             return warnings + [self._cluster_problem] * bool(self._resource and self._cluster_problem)
         warnings = []
         if archive and archive.overlaps(window):
             warnings = archive.gap_warnings(window)
-            archive.search(window, found, rows)
+            archive.search(window, found, rows, screen)
             warnings += archive.disorder
         member = choose(self._members, lambda member: max(member.begin, begin).timestamp())
-        self._search_member(member, Window(begin, end, window.focus), found, rows)
+        self._search_member(member, Window(begin, end, window.focus), found, rows, screen)
         if member.begin > begin and not (archive and archive.begin <= begin and member.begin <= archive.end):
             warnings.append(f"The cluster's own binlogs begin at {window.format(member.begin)}; older ones are purged.")
         if not member.primary:
@@ -133,12 +138,18 @@ class Sources:
         return warnings
 
     def _search_member(
-        self, member: Member, window: Window, found: Callable[[Summary], None], rows: RowSearch | None
+        self,
+        member: Member,
+        window: Window,
+        found: Callable[[Summary], None],
+        rows: RowSearch | None,
+        screen: Screen | None,
     ) -> None:
         start = member.start_of_file(lambda preceding: member.first_commit(preceding) > window.begin - DISORDER)
         count, quiet, may_be_altered = len(member.executed - start), not sys.stderr.isatty(), True
+        items_of = partial(screened, window=window, screen=screen)
         with (
-            closing(member.read(start, member.executed)) as transactions,
+            closing(member.select(start, member.executed, items_of)) as transactions,
             click.progressbar(
                 transactions, count, label="Reading", file=unescaped(sys.stderr), hidden=quiet, update_min_steps=1000
             ) as bar,
@@ -151,6 +162,8 @@ class Sources:
                     self._archive and self._archive.has(gtid, committed)
                 ):
                     may_be_altered = True
+                    continue
+                if isinstance(transaction, Passed):
                     continue
                 if rows:
                     if may_be_altered:

@@ -133,6 +133,7 @@ def list_transactions(
     from tiphys.binlogs.live import LiveServer
     from tiphys.binlogs.matches import Matches
     from tiphys.binlogs.remedies import Remedy, archive_note, remedies, shell_word, submit_words
+    from tiphys.binlogs.screening import screen_for
     from tiphys.binlogs.shortlist import Shortlist
     from tiphys.binlogs.sources import open_sources
     from tiphys.clients.location import location_of
@@ -159,7 +160,8 @@ def list_transactions(
             if shortlist.add(summary, hits):
                 matches.add(summary)
 
-        warnings = sources.search(window, add, rows if keys or columns else None)
+        screen = screen_for(rows.wanted, shortlist, cascading) if tables or kinds else None
+        warnings = sources.search(window, add, rows if keys or columns else None, screen)
     _require_columns(rows)
     shown, options = shortlist.result()[0], _submit_options(cluster, location)
     warnings += sources.cascades.about_shown(shown)

@@ -6,6 +6,8 @@ import os
 import re
 import shlex
 from dataclasses import replace
+from datetime import UTC, datetime
+from functools import partial
 
 import pytest
 from rich.cells import cell_len
@@ -13,9 +15,11 @@ from rich.cells import cell_len
 from steps.backups.binlogs.archive.layout import Archive
 from tests.help.backups.binlogs import Archived, sql
 from tests.help.mysql.group import ROOT
+from tests.help.mysql.scanning import same_without_scanner
 from tests.help.tiphys.binlogs_cli import bucket as bucket  # Imported as a pytest fixture.
 from tests.help.tiphys.binlogs_cli import listed, run, secret
 from tests.help.tiphys.binlogs_cli import shop as shop  # Imported as a pytest fixture.
+from tiphys.binlogs import reading
 
 UUID = "6ccd780c-baba-1026-9564-5b8c656024db"
 
@@ -234,3 +238,35 @@ def test_show_reads_only_the_piece_of_the_transaction_if_names_are_logged(shop):
         if not piece.gtids & gtids[4]:
             shop.bucket.delete(piece.file)
     assert len(others) > 4 and shown(shop, gtids[4])["rows"][0]["after"] == {"id": 4, "note": None}
+
+
+@pytest.mark.variation
+def test_filtered_search_summarizes_only_what_can_change_its_result(shop):
+    shop.commit("CREATE TABLE shop.busy (n INT PRIMARY KEY)", "INSERT INTO shop.busy VALUES (0)")
+    shop.commit("CREATE TABLE shop.t (id INT PRIMARY KEY, price INT)", "INSERT INTO shop.t VALUES (1, 5), (2, 5)")
+    traffic = ["UPDATE shop.busy SET n = n + 1"] * 30
+    shop.commit(*traffic)
+    since = datetime.now(UTC).isoformat()
+    first = shop.commit("UPDATE shop.t SET price = 0 WHERE id = 1")
+    shop.commit(*traffic[:2])
+    until = datetime.now(UTC).isoformat()
+    shop.commit(*traffic, "INSERT INTO shop.orders (id) VALUES (1)")
+    rename = shop.commit("ALTER TABLE shop.t RENAME COLUMN price TO cost")
+    shop.commit(*traffic)
+    compressed = shop.commit("SET binlog_transaction_compression = ON", "UPDATE shop.t SET cost = 1 WHERE id = 2")
+    shop.commit(*traffic)
+    shop.catch_up()
+
+    def search(*arguments):
+        action = partial(run, shop, "binlogs list", *arguments)
+        result, calls, all_calls = same_without_scanner(action, reading, "summarize")
+        assert calls * 8 < all_calls
+        return result
+
+    table = ("--json", "--table", "shop.t")
+    assert search(*table, "--kind", "update")["gtids"] == str(first | compressed)
+    assert search(*table, "--column", "price")["gtids"] == str(first)
+    assert search(*table, "--column", "cost")["gtids"] == str(compressed)
+    assert str(rename) in search("--kind", "ddl")
+    assert "Did you mean shop.orders?" in search("--table", "shp.orders")
+    assert len(listed(shop, "--since", since, "--until", until)) == 3

@@ -2,6 +2,7 @@
 
 import shlex
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -15,6 +16,7 @@ from tests.help.backups.binlogs import Archived, plain_session, purge, sql
 from tests.help.cluster.group_cluster import make_cluster
 from tests.help.mysql.features import has_feature
 from tests.help.mysql.group import as_new
+from tests.help.mysql.scanning import same_without_scanner
 from tests.help.mysql.tls import issued
 from tests.help.tiphys.binlogs_cli import listed, run, secret
 from tiphys.binlogs import cascades, members, sources
@@ -142,14 +144,14 @@ def test_search_starts_at_the_file_that_covers_its_period(commit, group, monkeyp
         sql(member, f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{old}')", "FLUSH LOCAL BINARY LOGS")
     commit("DELETE FROM shop.items WHERE id = 20")
     since, new = datetime.now(UTC).isoformat(), commit("DELETE FROM shop.items")
-    read, seen = members.Member.read, []
+    read, seen = members.Member.select, []
 
     def recording(*arguments):
         for item in read(*arguments):
             seen.append(item[0].gtid)
             yield item
 
-    monkeypatch.setattr(members.Member, "read", recording)
+    monkeypatch.setattr(members.Member, "select", recording)
     monkeypatch.setattr(sources, "DISORDER", timedelta())
     assert list(listed(DEMO, "--since", since)) == [str(new)]
     assert len(GtidSet.of(seen) & old) <= 1
@@ -191,3 +193,23 @@ def test_transactions_before_in_and_after_a_stopped_archive_are_listed_once(comm
         assert run(DEMO, "binlogs show", after, "--json")["history"] == "live"
     finally:
         kube.delete("secrets", "tiphys-s3")
+
+
+@pytest.mark.variation
+def test_filtered_search_summarizes_only_what_can_change_its_result(commit):
+    key = "FOREIGN KEY (up) REFERENCES items (id) ON DELETE CASCADE"
+    commit(f"CREATE TABLE shop.offers (id INT PRIMARY KEY, up INT, {key})")
+    traffic = ["UPDATE shop.items SET views = views + 1 WHERE id = 0"] * 30
+    commit("INSERT INTO shop.offers VALUES (1, 5)", *traffic)
+    since = datetime.now(UTC).isoformat()
+    commit(*traffic)
+    update = commit("UPDATE shop.offers SET up = 6")
+    commit(*traffic, "DELETE FROM shop.items WHERE id = 1", *traffic)
+    until = datetime.now(UTC).isoformat()
+    commit("UPDATE shop.offers SET up = 7", "ALTER TABLE shop.offers ADD note INT FIRST", *traffic)
+    search = partial(run, DEMO, "binlogs list", "--json", "--since", since, "--until", until, "--table", "shop.offers")
+    for options in ((), ("--column", "up=6")):
+        found, calls, all_calls = same_without_scanner(partial(search, *options), sources, "summarize")
+        assert found["gtids"] == str(update)
+        assert ("may have cascaded into" in str(found["warnings"])) != has_feature("logged cascades")
+        assert calls * 4 < all_calls
