@@ -73,11 +73,15 @@ def statements_of(reader: Scanner) -> Iterator[Transaction | Passed]:
 def _split(batch: Batch, checksum_bytes: int, window: Window, screen: Screen | None) -> Iterator[Transaction | Passed]:
     reader = Scanner(io.BufferedReader(io.BytesIO(batch.data), len(batch.data)))
     reader.checksum_bytes = checksum_bytes
+    begin = (window.begin - EPOCH) // timedelta.resolution
+    end = (window.end - EPOCH) // timedelta.resolution
+    if screen is None and begin <= min(batch.times) and max(batch.times) <= end:
+        # All transactions are needed, so a second scan would only add work.
+        yield from reader.transactions()
+        return
     # A transaction without rows is listed as "empty", and has no table for the screen to decide on.
     if screen is None or 0 in batch.kept:
         screen = Screen(shown=batch.gtids)
-    begin = (window.begin - EPOCH) // timedelta.resolution
-    end = (window.end - EPOCH) // timedelta.resolution
     for is_in_window, times in groupby(batch.times, lambda time: begin <= time <= end):
         yield from _one_by_one(reader.scan(screen if is_in_window else Screen(), len(list(times))))
 
