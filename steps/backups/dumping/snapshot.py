@@ -3,13 +3,13 @@
 One connection takes the instance backup lock, which blocks DDL and account changes but allows reads and writes. Each
 reader then starts a transaction with a consistent snapshot. If the server committed nothing while these transactions
 started, all readers see the same data, with a known GTID set. Otherwise all readers try again. On a busy secondary, a
-short hold of the applier makes that pause. A busy primary is never held, so it may get fewer readers.
+short hold of the applier makes that pause. On a busy primary, new writes are delayed for it (see `write_pause`).
 
 A commit has four stages: the session owns a GTID, writes to the binary log, makes its rows visible, and then moves the
 GTID from `gtid_owned` to `gtid_executed`. So an unchanged `gtid_executed` alone does not prove what a snapshot sees.
-Every attempt checks that no transaction was between the last two stages, and none relies on the hold for that.
+Every attempt checks that no transaction was between the last two stages, and none relies on a hold or a pause.
 
-`FLUSH TABLES WITH READ LOCK`, the usual method, is avoided. It makes every new statement on a table wait for the
+The global read lock, the usual method, is never acquired. Its flush makes every new statement on a table wait for the
 longest-running statement, even after the lock request has timed out.
 """
 
@@ -29,6 +29,7 @@ from typing import Any, NamedTuple
 from steps.backups.dump_format.row_reader import set_up_session
 from steps.backups.dumping.applier_hold import ApplierHold, applier_hold_at, next_gtid
 from steps.backups.dumping.watchdog import SnapshotLost, mark_sessions, watch_snapshot
+from steps.backups.dumping.write_pause import NewSession, try_in_write_pause
 from steps.clients.mysql.connection import Connection, Credentials, query, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import executed
@@ -53,6 +54,8 @@ GAP_SECONDS = 60.0
 
 Each time a twelfth of the timeout passes without success, the number of readers is halved.
 """
+_FIRST_PAUSE_SECONDS = 0.5
+"""Time without success after which writes are paused. They are paused again whenever the elapsed time has doubled."""
 _RETRY_SECONDS = 0.005
 """Pause between attempts, each of which takes the lock of the binary log."""
 READ_TIMEOUT_SECONDS = 1800.0
@@ -65,6 +68,11 @@ retrying a failed S3 write without losing the lock.
 """
 
 
+RUNS_XA_COMMIT = """
+EXISTS (SELECT 1 FROM performance_schema.threads WHERE processlist_info RLIKE 'XA[[:space:]]+COMMIT')
+"""
+"""SQL condition for a commit that even an exact `log_status` does not wait for."""
+
 _BEGIN = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY"
 _LOG_STATUS = "SELECT LOCAL FROM performance_schema.log_status"
 _EXECUTED = "SELECT @@global.gtid_executed"
@@ -76,10 +84,7 @@ _COMMITTING = """
 SELECT @@global.gtid_owned <> '' OR IF(@@gtid_mode = 'ON', 0, (SELECT variable_value > 0
   FROM performance_schema.global_status WHERE variable_name = 'Ongoing_anonymous_transaction_count'))
 """
-_COMMITTING_XA = """
-SELECT @@global.gtid_owned <> '' AND EXISTS (
-  SELECT 1 FROM performance_schema.threads WHERE processlist_info RLIKE 'XA[[:space:]]+COMMIT')
-"""
+_COMMITTING_XA = f"SELECT @@global.gtid_owned <> '' AND {RUNS_XA_COMMIT}"
 _WAITING_BEFORE_LOG = """
 SELECT processlist_id FROM performance_schema.threads WHERE name RLIKE '^thread/sql/(replica|slave)_'
   AND processlist_state IN ('Waiting for table metadata lock', 'Waiting for preceding transaction to commit')
@@ -174,9 +179,9 @@ def take_snapshot(
     """Hold a consistent snapshot of a server until the block ends.
 
     Args:
-        credentials: An account with the RELOAD and BACKUP_ADMIN privileges. Without SESSION_VARIABLES_ADMIN and
-            REPLICATION SLAVE, it depends on pauses between commits.
-        readers: Number of snapshot connections. Fewer are used if a primary commits too frequently.
+        credentials: An account with the RELOAD and BACKUP_ADMIN privileges. On a busy server, it needs
+            SESSION_VARIABLES_ADMIN to hold the applier, or LOCK TABLES to pause writes.
+        readers: Number of snapshot connections. Fewer are used if no gap between commits is long enough for all.
         what: Name of the server, for messages.
         lock_timeout: Seconds to wait for running DDL.
         watch: Whether to end the snapshot with `SnapshotLost` if it blocks the server. Set it for a live cluster.
@@ -218,7 +223,8 @@ def take_snapshot(
         status = _begin_all(control, workers, hold, exact=exact) if is_privileged else None
         if status is None:
             status_sql = _LOG_STATUS if is_privileged else binlog_status_sql(control)
-            status = _begin_between_commits(workers, status_sql, what, exact=exact)
+            new_session = partial(session, address, port, credentials, what=what)
+            status = _begin_between_commits(workers, status_sql, what, new_session, exact=exact)
         yield Snapshot(
             control=control,
             readers=workers,
@@ -240,6 +246,7 @@ def has_exact_log_status(version: str) -> bool:
     """Return whether a query on `performance_schema.log_status` waits for all logged transactions to commit.
 
     It does in 8.0.44, 9.6.0 and 9.7.4 (`wait_for_prep_xids` in sql/log_resource.cc), but not in 8.4 or 9.0.
+    No version waits for the second phase of an XA transaction.
     """
     number = tuple(int(part) for part in re.findall(r"\d+", version)[:3])
     return number >= (9, 6) or (8, 0, 44) <= number < (8, 1)
@@ -291,7 +298,8 @@ def _begin_together(
     with ThreadPoolExecutor(len(workers)) as pool:
         for _ in poll(HOLD_SECONDS, interval=_RETRY_SECONDS):
             before = _read_log_status(control)
-            if exact or _has_committed_all_logged(control, hold):
+            has_waited_for_all = exact and not query(control, _COMMITTING_XA)[0][0]
+            if has_waited_for_all or _has_committed_all_logged(control, hold):
                 list(pool.map(_begin, workers))
                 if _read_log_status(control) == before:
                     return before
@@ -376,24 +384,36 @@ def _begin_and_find_position(worker: Connection, status_sql: str, *, exact: bool
     return None  # The log was rotated, or the server has paused. The next attempt handles both.
 
 
-def _begin_between_commits(workers: list[Connection], status_sql: str, what: str, *, exact: bool) -> LogStatus:
-    """Start the snapshots without holding anything. Remove readers from `workers` until the others share one."""
+def _begin_between_commits(
+    workers: list[Connection], status_sql: str, what: str, new_session: NewSession, *, exact: bool
+) -> LogStatus:
+    """Start the snapshots in a gap between commits. If none can be made, remove readers from `workers`."""
     begin = partial(_begin_in_one_request, status_sql=status_sql, exact=exact)
     gap_timeout = GAP_SECONDS / 12
     halve_at = gap_timeout
+    pause_at = _FIRST_PAUSE_SECONDS
     with ThreadPoolExecutor(len(workers)) as pool:
+
+        def begin_shared() -> LogStatus | None:
+            first, *others = pool.map(begin, workers)
+            return first if all(other == first for other in others) else None
+
         for elapsed in poll(GAP_SECONDS, interval=_RETRY_SECONDS):
             if elapsed > halve_at and len(workers) > 1:
                 halve_at = elapsed + gap_timeout
                 _halve(workers, what)
-            status, *others = pool.map(begin, workers)
-            if status is None and not others:  # A single reader needs no pause that it shares with others.
+            status = begin_shared()
+            if status is None and elapsed > pause_at:  # The server has no gaps of its own.
+                pause_at = 2 * elapsed
+                status = try_in_write_pause(begin_shared, new_session)
+            if status is None and len(workers) == 1:  # A single reader needs no gap that it shares with others.
                 status = _begin_and_find_position(workers[0], status_sql, exact=exact)
-            if status and all(other == status for other in others):
+            if status:
                 return status
     raise ServerBusy(
         f"{what} always had a commit in progress: no consistent snapshot could be taken in {GAP_SECONDS:.0f} s",
-        ". Try again when the write load is lower. A cluster's secondary (server=secondary) does not have this limit.",
+        ". Grant RELOAD and LOCK TABLES to the account, so that it can pause writes, or try again when the write load "
+        "is lower. In a cluster, read a secondary (server=secondary).",
     )
 
 

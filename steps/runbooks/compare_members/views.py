@@ -1,4 +1,4 @@
-"""Opens a read view on every member at exactly the same GTID set, without pausing clients.
+"""Opens a read view on every member at exactly the same GTID set.
 
 The primary's view starts between two commits, which gives it a known GTID set. Under load, the secondaries would pass
 that set before anyone could look, so their appliers are held twice: ahead of the primary's view, and then just after
@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, TypeVar
 
 from steps.backups.binlogs.members import parse_owned
@@ -24,12 +25,14 @@ from steps.backups.dumping.applier_hold import ApplierHold, applier_hold, next_g
 from steps.backups.dumping.snapshot import (
     LOCK_TIMEOUT_SECONDS,
     READ_TIMEOUT_SECONDS,
+    RUNS_XA_COMMIT,
     ServerBusy,
     begin_at_gtids,
     has_exact_log_status,
     lock_instance,
 )
 from steps.backups.dumping.watchdog import mark_sessions, read_waiters, watch_snapshot
+from steps.backups.dumping.write_pause import try_in_write_pause
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, translate_error
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import executed, wait_for_gtids
@@ -75,7 +78,9 @@ class Reader:
 
     def begin(self, held: Gtid | None = None) -> GtidSet | None:
         """Start a read view and return its GTID set, or None if a transaction may have committed meanwhile."""
-        owned = "''" if has_exact_log_status(self.member.version) else "@@global.gtid_owned"
+        owned = "@@global.gtid_owned"
+        if has_exact_log_status(self.member.version):  # The status has waited for all other commits.
+            owned = f"IF({RUNS_XA_COMMIT}, {owned}, '')"
         # The statements share one round trip, because a busy primary has only short gaps between commits.
         rows: list[Any] = []
         for result in self.connection.cmd_query_iter(f"{_STATUS}; SELECT {owned}; {_BEGIN}; {_STATUS}"):
@@ -188,6 +193,7 @@ def _align(readers: Sequence[Reader], credentials: Credentials, pool: ThreadPool
     held = [reader.member for reader in readers if reader.member.role == "SECONDARY"]
     for attempt, _ in enumerate(poll(ALIGN_SECONDS, interval=0.02)):
         with ExitStack() as stack:
+            unprepared = readers[0].executed()
             early, exact = (
                 {member.pod: stack.enter_context(applier_hold(member, credentials)) for member in held}
                 for _ in range(2)
@@ -195,10 +201,12 @@ def _align(readers: Sequence[Reader], credentials: Credentials, pool: ThreadPool
             # Local transactions can commit out of order on the primary, but a secondary never has such gaps.
             intervals = max(_interval_count(reader.executed()) for reader in readers[1:])
             if early:
-                _hold_ahead(readers, list(early.values()), earlier, lead=min(2 ** (attempt + 1), 256))
-            if (gtids := _begin_on_primary(readers[0], intervals)) is not None and _follow(
-                readers[1:], gtids, next_gtid(earlier, gtids), early, exact, pool
-            ):
+                # Placing the holds takes fewer round trips than connecting did, so this lead suits any commit rate.
+                committed_meanwhile = len(readers[0].executed() - unprepared)
+                lead = committed_meanwhile + min(2 ** (attempt + 1), 256)
+                _hold_ahead(readers, list(early.values()), earlier, lead)
+            gtids = _begin_on_primary(readers[0], intervals, credentials)
+            if gtids is not None and _follow(readers[1:], gtids, next_gtid(earlier, gtids), early, exact, pool):
                 return gtids
     raise Temporary(
         "The members did not reach the same GTID set, because a member lags, commits are too frequent, or clients "
@@ -223,14 +231,18 @@ def _hold_ahead(readers: Sequence[Reader], holds: Sequence[ApplierHold], earlier
         hold.release()
 
 
-def _begin_on_primary(primary: Reader, max_intervals: int) -> GtidSet | None:
-    for _ in poll(HOLD_SECONDS, interval=0):
+def _begin_on_primary(primary: Reader, max_intervals: int, credentials: Credentials) -> GtidSet | None:
+    def begin() -> GtidSet | None:
         gtids = primary.begin()
         if gtids is None:  # The binary log of a very busy primary never stands still.
             gtids = begin_at_gtids(primary.connection, exact=has_exact_log_status(primary.member.version))
-        if gtids is not None and _interval_count(gtids) <= max_intervals:
+        return gtids if gtids is not None and _interval_count(gtids) <= max_intervals else None
+
+    for _ in poll(HOLD_SECONDS, interval=0):
+        if (gtids := begin()) is not None:
             return gtids
-    return None
+    # A saturated primary always has a commit in progress.
+    return try_in_write_pause(begin, partial(primary.member.session, credentials))
 
 
 def _follow(

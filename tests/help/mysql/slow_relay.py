@@ -7,6 +7,11 @@ import time
 from contextlib import contextmanager, suppress
 
 
+class _Server(socketserver.ThreadingTCPServer):
+    allow_reuse_address = True
+    request_queue_size = 64
+
+
 def _forward(source, target, seconds):
     with suppress(OSError):
         target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -17,7 +22,7 @@ def _forward(source, target, seconds):
 
 
 @contextmanager
-def slow_relay(address, seconds):
+def slow_relay(address, seconds, listen=("127.0.0.1", 0)):
     """Yield the address and port of a relay to port 3306 of `address`."""
 
     class Handler(socketserver.BaseRequestHandler):
@@ -28,7 +33,7 @@ def slow_relay(address, seconds):
                 _forward(self.request, server, seconds)
                 responses.join()
 
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as relay:
+    with _Server(listen, Handler) as relay:
         threading.Thread(target=relay.serve_forever, args=[0.05]).start()
         try:
             yield relay.server_address

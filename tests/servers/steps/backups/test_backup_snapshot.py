@@ -134,7 +134,7 @@ def test_continuous_commits_reduce_the_readers_and_then_fail(
     def in_vain(*_: Any, **__: Any) -> None:
         fast_clock.sleep(0.25)
 
-    for attempt in ("_begin_together", "_begin_in_one_request", "begin_at_gtids"):
+    for attempt in ("_begin_together", "_begin_in_one_request", "begin_at_gtids", "try_in_write_pause"):
         monkeypatch.setattr(snapshot, attempt, in_vain)
     used = []
     monkeypatch.setattr(snapshot, "log", lambda event, **fields: used.append(fields["used"]))

@@ -19,8 +19,8 @@ from steps.core.errors import BadParameters, FoundCritical, FoundWarning
 from steps.runbooks.compare_members import compare, step, tables, views
 from tests.help.cluster.group_cluster import kube, place, run
 from tests.help.killing import Killed
+from tests.help.mysql.busy_clients import create_counters, saturated, writing
 from tests.help.mysql.group import ROOT
-from tests.help.runbooks.comparison import writing
 from tests.help.waiting import eventually
 
 __all__ = ["kube", "place"]
@@ -205,6 +205,23 @@ def test_views_are_equal_under_load(group, compared, kube, monkeypatch, is_exact
     monkeypatch.setattr(views, "has_exact_log_status", lambda version: is_exact)
     with writing(group[0], 2):
         assert [len(sums_in_new_views(kube)) for _ in range(2)] == [1, 1]
+
+
+@pytest.mark.variation
+def test_views_are_equal_on_a_primary_without_gaps(group, compared, kube, monkeypatch):
+    monkeypatch.setattr(views, "begin_at_gtids", lambda *_, **__: None)
+    begin = views.Reader.begin
+    requests = "SELECT 1 FROM information_schema.processlist WHERE state = 'Waiting for global read lock'"
+
+    def begin_only_in_a_pause(reader, held=None):
+        has_gap = reader.member.role == "SECONDARY" or query(reader.connection, requests)
+        return begin(reader, held) if has_gap else None
+
+    monkeypatch.setattr(views.Reader, "begin", begin_only_in_a_pause)
+    with closing(group[0].connect()) as connection:
+        create_counters(connection)
+    with saturated(group[0]):
+        assert len(sums_in_new_views(kube)) == 1
 
 
 def test_view_is_rejected_while_transactions_of_two_sources_commit(group, kube, monkeypatch):
