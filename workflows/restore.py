@@ -6,13 +6,14 @@ from hera.workflows import Container, Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import EnvVar
 from hera.workflows.models import Parameter as ParameterModel
 
+from steps.backups.recovery.conflicts import SUMMARIES_OUTPUT, SUMMARIES_VARIABLE
 from steps.backups.restoring.stored_request import VARIABLE
 from steps.runbooks.deploy_cluster.step import deploy_cluster
 from steps.runbooks.restore.clone_backup import clone_backup
 from steps.runbooks.restore.create_copy import create_copy
 from steps.runbooks.restore.find_backup import find_backup
 from steps.runbooks.restore.step import restore
-from workflows.building.containers import call, container, verbatim
+from workflows.building.containers import call, container, internal_output, internal_value, verbatim
 from workflows.building.forms import grouped
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING, READING
@@ -114,6 +115,8 @@ def creation_template(fixed: dict[str, str]) -> tuple[Steps, Container]:
         call(restore, restore_container, values={**fixed, **_GROW_TO, "chosen": _found("found")})
     for step, creator in ((cloning, clone_container), (copying, copy_container), (deploying, deploy_container)):
         _pass_request(step, creator)
+    for analyzing in (find_container, restore_container):
+        _share_analysis(analyzing)
     return create, restore_container
 
 
@@ -123,6 +126,13 @@ def _pass_request(step: Step, creator: Container) -> None:
     step.arguments.append(Parameter(name="request", value=_found("request")))
     creator.inputs.append(Parameter(name="request", value=""))
     creator.env.append(EnvVar(name=VARIABLE, value=verbatim("{{inputs.parameters.request}}")))
+
+
+def _share_analysis(step: Container) -> None:
+    """Let a step use the summaries of earlier analyses of the binlog archive, and pass on its own."""
+    assert isinstance(step.outputs, list) and isinstance(step.env, list)
+    step.outputs.append(internal_output(SUMMARIES_OUTPUT))
+    step.env.append(EnvVar(name=SUMMARIES_VARIABLE, value=verbatim(internal_value(SUMMARIES_OUTPUT))))
 
 
 def _found(output: str) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from steps.backups.binlogs.archive.commit_times import Commit, Doubt, decisive_pieces, find_stop, own_time
@@ -22,6 +22,7 @@ from steps.backups.binlogs.archive.piece_file import cipher_of, open_piece
 from steps.backups.binlogs.archive.prefetch import fetch_pieces, open_pieces
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of, is_confirmed, span_of
 from steps.backups.binlogs.member_pieces import MemberPieces
+from steps.backups.binlogs.summaries import Summaries
 from steps.backups.binlogs.time_search import TimeSearch
 from steps.backups.catalog.listing import FAIL, Backup
 from steps.backups.dump_format.metadata import RestorePlan
@@ -110,6 +111,7 @@ class RecoveryPlan:
         baseline: For a physical backup, the object definitions as read from the restored server. Unlike a dump, a
             physical backup has no metadata that lists them.
         unarchived: The part of a member's binary log that follows the archived pieces.
+        summaries: What the analysis has learned so far. Copies of the plan share them.
     """
 
     archive: Archive
@@ -124,6 +126,7 @@ class RecoveryPlan:
     baseline: RestorePlan | None = None
     unarchived: MemberPieces | None = None
     has_plain_pieces: bool = False
+    summaries: Summaries = field(default_factory=Summaries, compare=False, repr=False)
 
     def open(self, wanted: GtidSet, keyring: Keyring | None) -> Generator[tuple[Piece, Scanner], None, None]:
         """Yield the binlog pieces that contain `wanted`, in order. See `open_pieces`."""

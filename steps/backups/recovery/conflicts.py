@@ -31,6 +31,11 @@ from steps.clients.mysql.held_gtids import executed
 from steps.cluster.state.restores.recovery import RecoveryState
 from steps.core.errors import StepError
 from steps.core.log import log
+from steps.core.outputs import INTERNAL_PREFIX, write_output
+
+SUMMARIES_OUTPUT = f"{INTERNAL_PREFIX}binlog_summaries"
+"""Output with the summaries of a restore's analysis. Later steps receive it in `SUMMARIES_VARIABLE`."""
+SUMMARIES_VARIABLE = "TIPHYS_BINLOG_SUMMARIES"
 
 _DATA_ERRORS = frozenset(
     {1032, 1048, 1062, 1138, 1264, 1265, 1406, 1451, 1452, 1526, 3819, 13146}  # Invalid, missing or duplicate rows.
@@ -74,12 +79,14 @@ def replay_around_conflicts(
         The transactions that were withheld from the server, and the objects that differ from the source.
     """
     copy = read_copy(connection, target.credentials.user)
+    plan.summaries.load(state.summaries)
     if script is None or copy.missing or copy.fold_case:
         # If objects of the backup could not be restored, accept the predicted conflicts even without `accept_missing`.
         # A run that could not restore some objects is reported as incomplete in any case.
         script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing or bool(copy.missing))
     # Record the GTIDs that this recovery skips, so that a later run cannot apply those transactions out of order.
     state.skipped = str(GtidSet.parse(state.skipped) | plan.skipped)
+    state.summaries = plan.summaries.encode()
     state.save(connection)
     while True:
         try:
@@ -131,7 +138,11 @@ def _recomputed_tables(connection: Connection, target: Target, plan: RecoveryPla
 
 
 def _analyze(plan: RecoveryPlan, copy: Copy, dump: RestorePlan | None, accept_missing: bool) -> Script:
+    plan.summaries.load(os.environ.get(SUMMARIES_VARIABLE, ""))
     script = analyze(plan, Keyring.read(os.environ), copy, dump)
+    if SUMMARIES_VARIABLE in os.environ:
+        # Only the templates that have the variable also have the output.
+        write_output(SUMMARIES_OUTPUT, plan.summaries.encode())
     if not accept_missing:
         refuse_conflicts(script)
     log_conflicts(script)

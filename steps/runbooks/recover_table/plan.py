@@ -8,7 +8,7 @@ import secrets
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from steps.backups.binlogs.archive.documents import iso
-from steps.backups.binlogs.impact.analysis import Copy, analyze, analyze_with_needed
+from steps.backups.binlogs.impact.analysis import Copy, analyze_definitions, analyze_with_needed
 from steps.backups.binlogs.impact.checks import MAX_SHOWN, log_conflicts
 from steps.backups.binlogs.impact.partial import narrowed
 from steps.backups.binlogs.impact.script import Script
@@ -64,7 +64,7 @@ def analyze_tables(
     """
     keyring = Keyring.read(os.environ)
     copy = Copy(administrator=plan.archive.history.administrator, fold_case=folds_case(dump))
-    everything = analyze(plan, keyring, copy, dump)
+    everything = analyze_definitions(plan, keyring, copy, dump, _likely_tables(patterns, dump))
     matches = {text: _resolve(text, plan, dump, everything) for text in patterns}
     _refuse_ambiguous_patterns(matches, live)
     tables = {name for names in matches.values() for name in names}
@@ -86,6 +86,7 @@ def analyze_tables(
         tables=tuple(sorted(tables)),
         needed=tuple(sorted(only - tables)),
         child_keys=tuple(_child_keys(everything.definitions, tables)),
+        summaries=plan.summaries.encode(),
     )
     return request, script
 
@@ -102,6 +103,18 @@ def defer_tables(plan: RecoveryPlan, patterns: Sequence[str]) -> Request:
 def _describe_point(plan: RecoveryPlan) -> str:
     point = f"{iso(plan.last.time)} ({plan.last.gtid})" if plan.last else f"backup {plan.backup.name}"
     return f"{point}, without {plan.skipped}" if plan.skipped else point
+
+
+def _likely_tables(patterns: Sequence[str], dump: RestorePlan) -> set[Name]:
+    """Guess the tables that the patterns match at the target. A wrong guess costs another pass over the archive."""
+    in_backup = [Name(item.meta.schema, item.meta.table) for item in dump.tables]
+    likely: set[Name] = set()
+    for text in patterns:
+        pattern = NamePattern(text.lower() if folds_case(dump) else text)
+        matches = [name for name in in_backup if pattern.has_table(*name)]
+        # A table that the backup lacks may have been created later.
+        likely.update(matches or [Name(*split_name(pattern.text))])
+    return likely
 
 
 def _resolve(text: str, plan: RecoveryPlan, dump: RestorePlan, script: Script) -> list[Name]:

@@ -37,6 +37,7 @@ class Request:
         needed: Other tables that the replay needs on the scratch server. They are not copied to the live cluster.
         child_keys: The foreign keys of other tables that referenced `tables` at the recovery target.
         patterns: Table patterns to resolve once a physical backup is restored on the scratch server. Empty for a dump.
+        summaries: The encoded summaries of the preflight's analysis, so that the next step need not repeat it in full.
     """
 
     id: str
@@ -47,6 +48,7 @@ class Request:
     needed: tuple[Name, ...] = ()
     child_keys: tuple[ChildKey, ...] = ()
     patterns: tuple[str, ...] = ()
+    summaries: str = ""
 
     @property
     def side_schemas(self) -> dict[str, str]:
@@ -65,10 +67,14 @@ class Request:
 
         Transactions that were archived after the preflight are not replayed.
         """
+        plan.summaries.load(self.summaries)
         return replace(plan, gtids=GtidSet.parse(self.gtids), only=frozenset({*self.tables, *self.needed}))
 
     def encode(self) -> str:
         text = base64.urlsafe_b64encode(zlib.compress(json.dumps(astuple(self)).encode())).decode()
+        if len(text) > MAX_CHARACTERS and self.summaries:
+            # The summaries only save time.
+            return replace(self, summaries="").encode()
         if len(text) > MAX_CHARACTERS:
             raise BadParameters(f"`tables` matches too many tables ({len(self.tables)}). Split them over several runs.")
         return text
@@ -77,12 +83,15 @@ class Request:
     def decode(cls, text: str) -> Request:
         try:
             fields = json.loads(zlib.decompress(base64.urlsafe_b64decode(text)))
-            id, backup, gtids, point, tables, needed, keys, *patterns = fields
+            id, backup, gtids, point, tables, needed, keys, *newer = fields
+            # Older releases wrote fewer fields.
+            patterns = tuple(newer[0]) if newer else ()
+            summaries = str(newer[1]) if len(newer) > 1 else ""
             child_keys = tuple(
                 ChildKey(Name(*child), ForeignKey(name, tuple(columns), Name(*parent), tuple(referenced), actions))
                 for child, (name, columns, parent, referenced, actions) in keys
             )
             names = [tuple(map(Name._make, each)) for each in (tables, needed)]
-            return cls(id, backup, gtids, point, names[0], names[1], child_keys, tuple(*patterns))
+            return cls(id, backup, gtids, point, names[0], names[1], child_keys, patterns, summaries)
         except (ValueError, TypeError, zlib.error) as error:
             raise BadParameters("`request` is not valid. Pass the `request` output of recover-preflight.") from error

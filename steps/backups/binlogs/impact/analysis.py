@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Callable, Collection, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from importlib.metadata import version
+from itertools import compress
 
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.impact.baseline import Missing, load_baseline
@@ -20,6 +23,7 @@ from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.statements.accounts import Account, AccountChange, parse_account_change
 from steps.backups.binlogs.statements.query_event import Query, is_begin, read_query
 from steps.backups.binlogs.statements.statement import Statement, parse
+from steps.backups.binlogs.summaries import CoarseSet, Summaries, Summary
 from steps.backups.dump_format import ddl_reader
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import RestorePlan, read_plan
@@ -36,6 +40,8 @@ from steps.clients.mysql.tokens import Name
 from steps.core.log import progress
 
 _ROUTINES = ("PROCEDURE", "FUNCTION")
+_WITHIN_TRANSACTION = ("SAVEPOINT", "ROLLBACK", "COMMIT")
+"""Statements that have no effect if their transaction has no rows. XA is not one, because it spans two GTIDs."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -60,6 +66,8 @@ class Copy:
 def analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: RestorePlan | None = None) -> Script:
     """Return the replay script for a plan. This reads the archive and, unless `dump` is given, the backup's DDL.
 
+    If the plan has the summary of an analysis with the same inputs, only the decisive transactions are read again.
+
     Raises:
         DamagedArchive: A piece is missing or damaged.
     """
@@ -71,7 +79,8 @@ def analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: Resto
         if not plan.skipped:
             raise
     # The damaged part of the archive may contain only skipped transactions, so retry without reading them.
-    return _analyze(plan, keyring, copy, dump, plan.gtids)
+    # This pass may not see all of them, so it must not share its summaries.
+    return _analyze(replace(plan, summaries=Summaries()), keyring, copy, dump, plan.gtids)
 
 
 def analyze_with_needed(
@@ -82,6 +91,26 @@ def analyze_with_needed(
     while lacking := _lacking(script := analyze(plan, keyring, copy, dump)) - plan.only:
         plan = replace(plan, only=plan.only | lacking)
     return plan, script
+
+
+def analyze_definitions(
+    plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: RestorePlan, likely: Collection[Name]
+) -> Script:
+    """Return a script of which only the table names, `definitions` and `triggers` may be used.
+
+    The archive is read with an analysis of the `likely` tables, so that `analyze_with_needed` can reuse its summary.
+    """
+    if plan.skipped or plan.backup.exclude:
+        # Rows that differ from the source can prevent a statement, so the statements alone are not enough.
+        return analyze(plan, keyring, copy, dump)
+    first = replace(plan, only=frozenset(likely), summaries=Summaries())
+    analyze(first, keyring, copy, dump)
+    plan.summaries.update(first.summaries)
+    # Statements are decisive in every pass, whichever tables it follows.
+    statements = plan.gtids & next(iter(first.summaries.values())).decisive
+    script = analyze(replace(plan, gtids=statements, summaries=Summaries()), keyring, copy, dump)
+    # After a conflict, rows can differ here too.
+    return analyze(plan, keyring, copy, dump) if script.conflicts else script
 
 
 def _lacking(script: Script) -> set[Name]:
@@ -104,6 +133,15 @@ def _analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: Rest
             return script
 
 
+def _fingerprint(plan: RecoveryPlan, copy: Copy, dump: RestorePlan, hints: Hints) -> str:
+    """Return a digest of the inputs that determine which transactions are decisive. Accounts have no effect on that."""
+    backup = (plan.backup.name, plan.backup.exclude, dump.fingerprint, [table.ddl for table in dump.tables])
+    selection = (plan.archive.prefix, str(plan.skipped), sorted(plan.only))
+    server = (copy.invisible_key, copy.fold_case, sorted(copy.missing), sorted(copy.refused.items()))
+    later = (sorted(map(repr, hints.needed)), sorted(map(repr, hints.counted)))
+    return hashlib.sha256(repr((version("tiphys"), backup, selection, server, later)).encode()).hexdigest()
+
+
 class _Pass:
     """One pass of the replay analysis over all transactions. The pass is repeated if it discovers new `Hints`."""
 
@@ -120,26 +158,20 @@ class _Pass:
         self._privileges = PrivilegeSettings(dump.users, accounts.user)
         load_baseline(self._catalog, self._statements, dump, invisible_key=copy.invisible_key, missing=copy.missing)
         self._dependencies = Dependencies(self._catalog)
+        self._named = plan.skipped | GtidSet.of(copy.refused)
+        self._fingerprint = _fingerprint(plan, copy, dump, hints)
+        self._earlier = plan.summaries.find(self._fingerprint, plan.gtids | plan.skipped)
+        self._decisive = CoarseSet(self._earlier.decisive)
+        self._effective = CoarseSet(self._earlier.effective)
 
     def run(self, keyring: Keyring | None, needed: GtidSet) -> Script:
         """Analyze the binlog pieces that contain any of the `needed` transactions."""
-        plan, script = self._plan, self._script
-        wanted = plan.gtids | plan.skipped
-        unseen = plan.skipped
-        shown = plan.skipped | GtidSet.of(self._refused)
-        screen = Screen(wanted=wanted, shown=shown, handling=self._handling, version=self._version)
-        with (
-            progress("binlog analysis", len(wanted), "transactions") as bar,
-            closing(plan.open(needed, keyring)) as pieces,
-        ):
-            for piece, reader in pieces:
-                for item in reader.scan(screen):
-                    if isinstance(item, Batch):
-                        bar.advance(len(item.numbers))
-                    elif isinstance(item, Transaction):
-                        self._transaction(item, Position(piece.number, reader.index), reader.checksum_bytes)
-                        bar.advance(1)
-                unseen = unseen and unseen - piece.gtids
+        script = self._script
+        summary, unseen = self._read(keyring, needed)
+        self._plan.summaries[self._fingerprint] = summary
+        if self._plan.only:
+            # A whole cluster needs every GTID, but a scratch server with some of the tables does not.
+            script.left_out = self._plan.gtids - summary.effective
         conflicts = [*self._catalog.conflicts(), *self._statements.existence.conflicts(), *_unknown_effects(unseen)]
         script.conflicts = list({conflict.subject: conflict for conflict in reversed(conflicts)}.values())[::-1]
         script.after = [*self._statements.accounts.cleanup(), *self._catalog.cleanup()]
@@ -151,6 +183,31 @@ class _Pass:
         script.setting_uses = self._privileges.uses
         self._stored.finish()
         return script
+
+    def _read(self, keyring: Keyring | None, needed: GtidSet) -> tuple[Summary, GtidSet]:
+        """Follow the transactions. Return their summary, and the skipped transactions that were not found."""
+        plan = self._plan
+        analyzed = plan.gtids | plan.skipped
+        harmless = self._earlier.analyzed - self._earlier.decisive
+        wanted = analyzed - harmless
+        known = self._earlier.known
+        unseen = plan.skipped
+        screen = Screen(wanted=wanted, shown=self._named, handling=self._handling, version=self._version)
+        with (
+            progress("binlog analysis", len(wanted), "transactions") as bar,
+            closing(plan.open(needed - harmless, keyring)) as pieces,
+        ):
+            for piece, reader in pieces:
+                for item in reader.scan(screen):
+                    if isinstance(item, Batch):
+                        self._batch(item)
+                        bar.advance(len(item.numbers))
+                    elif isinstance(item, Transaction):
+                        self._transaction(item, Position(piece.number, reader.index), reader.checksum_bytes)
+                        bar.advance(1)
+                known |= piece.known
+                unseen = unseen and unseen - piece.gtids
+        return Summary(known, analyzed, self._decisive.merged(), self._effective.merged()), unseen
 
     def _handling(self, layout: TableMap) -> Handling:
         """Return which of a table's row events `_transaction` must see, because they can change the script."""
@@ -164,21 +221,37 @@ class _Pass:
     def _version(self) -> object:
         return self._catalog.version, self._rows.version, self._dependencies.has_unlogged_updates
 
+    def _batch(self, batch: Batch) -> None:
+        if self._plan.only:
+            self._effective.add(Gtid(batch.source, number) for number in compress(batch.numbers, batch.kept))
+
     def _transaction(self, transaction: Transaction, start: Position, checksum_bytes: int) -> None:
         gtid = transaction.gtid
         is_skipped = gtid in self._plan.skipped
+        # The scanner also shows harmless transactions, such as compressed ones, so being shown is not decisive.
+        is_decisive = gtid in self._named
+        is_effective = False
+        state = (self._version(), self._catalog.findings)
         tables: dict[bytes, tuple[TableMap, Route]] = {}
         for index, event in enumerate(plain_events(transaction.events, checksum_bytes)):
             step = Step(gtid, Position(start.piece, start.transaction, index), is_skipped)
             if event.type == TABLE_MAP:
                 layout = read_table_map(event, checksum_bytes)
+                is_decisive = is_decisive or Handling.SHOW in self._handling(layout)
                 self._refuse_rows(gtid, layout)
                 tables[event.data[TABLE_ID]] = layout, self._rows.map_table(step, layout)
             elif event.type in ROW_EVENTS:
                 layout, route = tables[event.data[TABLE_ID]]
+                is_effective |= not route.rule.omit
                 self._row_event(step, event, layout, route, checksum_bytes)
             elif event.type == QUERY and not is_begin(event, checksum_bytes):
-                self._statement(step, read_query(event, checksum_bytes), transaction.committed)
+                query = read_query(event, checksum_bytes)
+                is_effective = is_effective or parse(query.sql).verb not in _WITHIN_TRANSACTION
+                self._statement(step, query, transaction.committed)
+        if is_decisive or state != (self._version(), self._catalog.findings):
+            self._decisive.add([gtid])
+        if is_effective and self._plan.only:
+            self._effective.add([gtid])
 
     def _row_event(self, step: Step, event: Event, layout: TableMap, route: Route, checksum_bytes: int) -> None:
         self._dependencies.note_rows(event, layout)

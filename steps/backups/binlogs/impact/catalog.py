@@ -111,6 +111,7 @@ class Catalog:
         only: See `RecoveryPlan.only`.
         is_partial: Whether the recovery leaves out any of the application's tables.
         version: Incremented whenever a statement may have changed a table's name or definition.
+        findings: Incremented whenever a row event causes a conflict although its table's rows are not inspected.
     """
 
     def __init__(
@@ -125,6 +126,7 @@ class Catalog:
         self.source_charsets: dict[str, str] = {}
         self.gone: set[Name] = set()
         self.version = 0
+        self.findings = 0
         self._expected: list[tuple[Name, Table]] = []
         """Tables that a skipped statement dropped or renamed. They are expected to remain in the restored copy."""
         self._previous: dict[Name, Table] = {}

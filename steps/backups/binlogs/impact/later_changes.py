@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import closing
 
 from steps.backups.binlogs.archive.prefetch import open_pieces
@@ -14,28 +14,49 @@ from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.statements.definition import Definition
 from steps.backups.binlogs.statements.query_event import Query, is_begin, read_query
 from steps.backups.encryption import Keyring
-from steps.clients.mysql.binlog.events import QUERY
+from steps.clients.mysql.binlog.events import QUERY, Event, Transaction
+from steps.clients.mysql.binlog.rows import TableMap
+from steps.clients.mysql.binlog.scanner import Batch, Handling, Screen
+from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.core.log import progress
 
 
-def later_queries(plan: RecoveryPlan, keyring: Keyring | None) -> Iterator[tuple[Step, Query]]:
-    """Yield the statements that are skipped or come after the recovery target. DDL is never compressed."""
+def transactions_to_end(
+    plan: RecoveryPlan, keyring: Keyring | None, omitted: GtidSet, tables: Collection[Name], title: str
+) -> Iterator[tuple[Step, Iterator[Event], int]]:
+    """Yield at least the transactions between the backup and the archive's end that have statements or change `tables`.
+
+    Each has its events and the length of their checksums. Transactions in `omitted` are not read.
+    """
+
+    def handling(table: TableMap) -> Handling:
+        return Handling.SHOW if Name(table.schema, table.table) in tables else Handling.PASS
+
     last = plan.archive.extent().last
-    wanted = last.known - gtids_of(plan.backup) - plan.gtids
+    wanted = last.known - gtids_of(plan.backup) - omitted
+    # Without a handling, the scanner also passes over compressed transactions, which never have DDL.
+    screen = Screen(wanted=wanted, handling=handling if tables else None)
     with (
-        progress("later definitions", len(wanted), "transactions") as bar,
+        progress(title, len(wanted), "transactions") as bar,
         closing(open_pieces(plan.archive, range(plan.numbers.start, last.number + 1), wanted, keyring)) as pieces,
     ):
         for piece, reader in pieces:
-            for index, transaction in enumerate(reader.transactions()):
-                if transaction.gtid not in wanted:
-                    continue
-                for event in transaction.events:
-                    if event.type == QUERY and not is_begin(event, reader.checksum_bytes):
-                        step = Step(transaction.gtid, Position(piece.number, index), False)
-                        yield step, read_query(event, reader.checksum_bytes)
-                bar.advance(1)
+            for item in reader.scan(screen):
+                if isinstance(item, Batch):
+                    bar.advance(len(item.numbers))
+                elif isinstance(item, Transaction):
+                    step = Step(item.gtid, Position(piece.number, reader.index), False)
+                    yield step, item.events, reader.checksum_bytes
+                    bar.advance(1)
+
+
+def later_queries(plan: RecoveryPlan, keyring: Keyring | None) -> Iterator[tuple[Step, Query]]:
+    """Yield the statements that are skipped or come after the recovery target. DDL is never compressed."""
+    for step, events, checksum_bytes in transactions_to_end(plan, keyring, plan.gtids, (), "later definitions"):
+        for event in events:
+            if event.type == QUERY and not is_begin(event, checksum_bytes):
+                yield step, read_query(event, checksum_bytes)
 
 
 def later_column_names(

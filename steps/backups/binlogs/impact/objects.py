@@ -79,40 +79,57 @@ class Objects:
         self._catalog, self._existence = catalog, existence
         self._tablespaces = existence.tablespaces
 
-    def schema(self, step: Step, statement: Statement, server_charset: str) -> Rewrite | None:  # noqa: C901
+    def schema(self, step: Step, statement: Statement, server_charset: str) -> Rewrite | None:
         """Analyze CREATE, ALTER or DROP SCHEMA."""
-        catalog, name, verb = self._catalog, statement.names[0], statement.verb
-        exists, charset = name.schema in catalog.schemas, read_charset(statement.body.rest())
-        if verb == "CREATE":
+        name = statement.names[0]
+        charset = read_charset(statement.body.rest())
+        if statement.verb == "CREATE":
             charset = charset or server_charset
-        if verb == "DROP":
-            for table in [table for table in catalog.source if table.schema == name.schema]:
-                if (removed := catalog.remove(step, table)) and step.skipped:
-                    # The replay skips this DROP, so the restored copy keeps rows that the source no longer has.
-                    # Record these extra rows, because they may reference rows in other tables.
-                    removed.rows.unknown_extra = True
-            if not step.skipped:
-                catalog.copy = {table: found for table, found in catalog.copy.items() if table.schema != name.schema}
+        if statement.verb == "DROP":
+            self._drop_tables(step, name.schema)
         if step.skipped or name.schema in OWN_SCHEMAS:
-            catalog.source_charsets.update({name.schema: charset} if charset else {})
+            # The statement takes effect only on the source.
+            self._catalog.source_charsets.update({name.schema: charset} if charset else {})
             return OMIT
-        if exists == (verb == "CREATE") and not (exists and "IF" in statement.modifiers):
-            if verb != "DROP" and catalog.wants(name):
-                problem = "it already exists in the copy" if exists else "it is not in the copy"
-                self._existence.conflict(step, f"schema {name}", f"{verb.lower()}s it, but {problem}")
+        if problem := self._schema_problem(statement):
+            # A schema that the copy lacks is already as DROP would leave it.
+            if statement.verb != "DROP" and self._catalog.wants(name):
+                self._existence.conflict(step, f"schema {name}", f"{statement.verb.lower()}s it, but {problem}")
             return OMIT
-        if verb == "DROP":
+        self._change_schema(statement, charset)
+        return None
+
+    def _drop_tables(self, step: Step, schema: str) -> None:
+        catalog = self._catalog
+        for table in [table for table in catalog.source if table.schema == schema]:
+            if (removed := catalog.remove(step, table)) and step.skipped:
+                # The replay skips this DROP, so the restored copy keeps rows that the source no longer has.
+                # Record these extra rows, because they may reference rows in other tables.
+                removed.rows.unknown_extra = True
+        if not step.skipped:
+            catalog.copy = {table: found for table, found in catalog.copy.items() if table.schema != schema}
+
+    def _schema_problem(self, statement: Statement) -> str:
+        """Return the reason why the restored copy cannot run a schema statement, or an empty string."""
+        exists = statement.names[0].schema in self._catalog.schemas
+        if statement.verb != "CREATE":
+            return "" if exists else "it is not in the copy"
+        return "it already exists in the copy" if exists and "IF" not in statement.modifiers else ""
+
+    def _change_schema(self, statement: Statement, charset: str) -> None:
+        catalog = self._catalog
+        name = statement.names[0]
+        if statement.verb == "DROP":
             del catalog.schemas[name.schema]
-        elif verb == "CREATE":
+            catalog.source_charsets.pop(name.schema, None)
+        elif statement.verb == "CREATE":
             # CREATE SCHEMA IF NOT EXISTS may have done nothing if the schema is excluded from the recovery.
             # In that case, record the schema's character set as unknown.
             certain = catalog.wants(name) or "IF" not in statement.modifiers
             catalog.schemas.setdefault(name.schema, charset if certain else "")
         elif charset:
             catalog.schemas[name.schema] = charset
-        if verb == "DROP" or (verb == "ALTER" and charset):
             catalog.source_charsets.pop(name.schema, None)
-        return None
 
     def program(self, step: Step, statement: Statement) -> Rewrite | None:
         """Analyze a statement that changes a procedure, function, event or library."""

@@ -63,6 +63,7 @@ class ReplacedRows:
                 )
             else:
                 continue
+            self._catalog.findings += 1
             for table in self._catalog.with_descendants(child):
                 table.conflict(step.gtid, reason)
 

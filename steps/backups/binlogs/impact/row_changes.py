@@ -87,18 +87,29 @@ class RowChanges:
         if route is None:
             # `map_table` must record the table's rule.
             return Handling.SHOW
+        name = Name(layout.schema, layout.table)
         if not route.inspect:
             handling = Handling.PASS
-        elif route.misfit and self._is_irrelevant(Name(layout.schema, layout.table)):
-            handling = Handling.OMIT
+        elif route.misfit and self._is_irrelevant(name):
+            handling = Handling.OMIT | self._hidden_cascades(name)
         else:
             return Handling.SHOW
         if self._catalog.is_partial and any(self._catalog.below_excluded()):
             handling |= Handling.SHOW_UNLOGGED_DELETES
         return handling
 
+    def _hidden_cascades(self, parent: Name) -> Handling:
+        """Return which of a table's omitted row events can reach a child table without being logged."""
+        handling = Handling.PASS
+        for _, foreign in self._catalog.children(parent):
+            if foreign.on_update:
+                handling |= Handling.SHOW_UNLOGGED_UPDATES
+            if foreign.on_delete:
+                handling |= Handling.SHOW_UNLOGGED_DELETES
+        return handling
+
     def _is_irrelevant(self, name: Name) -> bool:
-        """Return whether more omitted changes to a table have no effect on the copy or on a reported conflict."""
+        """Return whether more omitted changes to a table can matter only through `_hidden_cascades`."""
         catalog = self._catalog
         table = catalog.source.get(name)
         if table is None or not table.frozen:
@@ -107,7 +118,8 @@ class RowChanges:
         if catalog.wants(name) or table.origin in catalog.hints.needed or table in catalog.copy.values():
             # The table's conflict is reported, with its transactions.
             return False
-        return name not in catalog.copy and not catalog.children(name)
+        # A child whose rows differ from the source may refer to a row that is removed.
+        return name not in catalog.copy and not any(child.rows for child, _ in catalog.children(name))
 
     def change_rows(self, step: Step, event: Event, layout: TableMap, route: Route, checksum_bytes: int) -> None:
         """Analyze a row event."""
@@ -173,6 +185,7 @@ class RowChanges:
             return
         for child, parent in self._catalog.below_excluded():
             child.conflict(step.gtid, f"may cascade through {parent} to it, which the binary log does not record")
+            self._catalog.findings += 1
 
     def _forget_routes(self) -> None:
         self._routes.clear()

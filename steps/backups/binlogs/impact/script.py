@@ -140,6 +140,7 @@ class Script:
         triggers: The lowercase trigger names of each table after the replay.
         lacking: Tables that must be added to the plan's `only` for a correct result.
         operator_accounts: The operator's and the Routers' accounts that the backup records.
+        left_out: Transactions that are not sent, because all their changes are to tables outside the plan's `only`.
     """
 
     rules: dict[Name, list[tuple[Position, RowRule]]] = field(default_factory=dict)
@@ -154,6 +155,7 @@ class Script:
     operator_accounts: tuple[str, ...] = ()
     stored_values: StoredValues = field(default_factory=StoredValues)
     setting_uses: list[SettingUse] = field(default_factory=list)
+    left_out: GtidSet = field(default_factory=GtidSet)
 
     @property
     def conflicting(self) -> GtidSet:

@@ -65,6 +65,7 @@ class ArchiveFeed:
         self._plan, self._keyring, self._script = plan, keyring, script or Script()
         administrators = (administrator, plan.archive.history.administrator)
         self._accounts = Selection(exclude_users=administrators, operator_accounts=self._script.operator_accounts)
+        self._to_send = plan.gtids - self._script.left_out
         self._edited = _edited_transactions(self._script)
         self.applied = GtidSet()
         self.withheld: dict[Gtid, list[str]] = {}
@@ -72,7 +73,7 @@ class ArchiveFeed:
 
     @property
     def remaining(self) -> GtidSet:
-        return self._plan.gtids - self.applied - GtidSet.of(self.withheld.copy())
+        return self._to_send - self.applied - GtidSet.of(self.withheld.copy())
 
     def __call__(self, known: GtidSet) -> Iterator[Event | None]:
         """Yield the events of `in_batches` one by one."""
@@ -81,7 +82,8 @@ class ArchiveFeed:
 
     def in_batches(self, known: GtidSet) -> Iterator[Event | bytes | None]:
         """Yield the events to send over one replica connection, skipping the transactions in `known`."""
-        wanted, output = self._plan.gtids - known, OutputLog()
+        wanted = self._to_send - known
+        output = OutputLog()
         sent: deque[tuple[GtidSet, int]] = deque()
         with closing(self._plan.open(wanted, self._keyring)) as pieces:
             for piece, reader in pieces:
@@ -91,7 +93,7 @@ class ArchiveFeed:
                 yield from self._events(piece, reader, wanted, output)
                 while sent and output.size - sent[0][1] > AHEAD_BYTES:
                     yield from self._wait_for(sent.popleft()[0], output)
-        yield from self._wait_for(self._plan.gtids, output)
+        yield from self._wait_for(self._to_send, output)
         self.ended.wait()
 
     def _wait_for(self, gtids: GtidSet, output: OutputLog) -> Iterator[Event | None]:

@@ -33,6 +33,7 @@ class RecoveryState:
         source_values: Server variables that are set to the source's values for the duration of the recovery.
         disabled: Scheduled events that were disabled on request.
         refused: Transactions that the server rejected and the replay worked around, each with the server's message.
+        summaries: The encoded summaries of the replay analysis, which shorten it if the replay is resumed.
     """
 
     backup: str
@@ -46,6 +47,7 @@ class RecoveryState:
     source_values: dict[str, str] = field(default_factory=dict)
     disabled: list[str] = field(default_factory=list)
     refused: dict[str, str] = field(default_factory=dict)
+    summaries: str = ""
 
     def save(self, primary: Connection) -> None:
         """Write the state, creating its table if necessary."""
