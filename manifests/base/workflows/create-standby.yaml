@@ -638,6 +638,8 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_BINLOG_SUMMARIES
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_binlog_summaries ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_CAN_ASK
             value: "false"
           - name: TIPHYS_APPROVED_AT
@@ -776,6 +778,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/internal_unchanged
+          - name: internal_binlog_summaries
+            globalName: internal_binlog_summaries
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_binlog_summaries
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -1729,6 +1736,8 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_BINLOG_SUMMARIES
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_binlog_summaries ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_CAN_ASK
             value: "false"
           - name: TIPHYS_APPROVED_AT
@@ -1942,6 +1951,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_plan
+          - name: internal_binlog_summaries
+            globalName: internal_binlog_summaries
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_binlog_summaries
           - name: asks-approval
             valueFrom:
               default: "false"

@@ -639,6 +639,8 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_BINLOG_SUMMARIES
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_binlog_summaries ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_CAN_ASK
             value: "false"
           - name: TIPHYS_APPROVED_AT
@@ -777,6 +779,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/internal_unchanged
+          - name: internal_binlog_summaries
+            globalName: internal_binlog_summaries
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_binlog_summaries
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -1730,6 +1737,8 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_BINLOG_SUMMARIES
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_binlog_summaries ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_CAN_ASK
             value: "false"
           - name: TIPHYS_APPROVED_AT
@@ -1943,6 +1952,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_plan
+          - name: internal_binlog_summaries
+            globalName: internal_binlog_summaries
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_binlog_summaries
           - name: asks-approval
             valueFrom:
               default: "false"

@@ -423,6 +423,8 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_BINLOG_SUMMARIES
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_binlog_summaries ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_CAN_ASK
             value: '{{=replace(inputs.parameters[''can-ask''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_APPROVED_AT
@@ -561,6 +563,11 @@ spec:
             valueFrom:
               default: "false"
               path: /tmp/outputs/internal_unchanged
+          - name: internal_binlog_summaries
+            globalName: internal_binlog_summaries
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_binlog_summaries
           - name: asks-approval
             valueFrom:
               default: "false"
@@ -1514,6 +1521,8 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_BINLOG_SUMMARIES
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_binlog_summaries ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_CAN_ASK
             value: '{{=replace(inputs.parameters[''can-ask''], ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_APPROVED_AT
@@ -1727,6 +1736,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_plan
+          - name: internal_binlog_summaries
+            globalName: internal_binlog_summaries
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_binlog_summaries
           - name: asks-approval
             valueFrom:
               default: "false"
