@@ -17,7 +17,10 @@ from typing import NamedTuple
 from steps.clients.mysql.gtid import Gtid, GtidSet, Intervals
 
 MAX_GAPS = 1000
-"""Maximum number of gaps for each UUID in a `CoarseSet`. A server pays for each gap in its GTID set at every commit."""
+"""Maximum number of gaps for each UUID in a `CoarseSet`.
+
+With this many gaps in its GTID set, a member of a group needs up to twice the CPU time for each commit.
+"""
 MAX_CHARACTERS = 40_000
 """Maximum length of encoded summaries, which are stored in the Workflow object."""
 _MAX_PENDING = 20_000
@@ -37,6 +40,14 @@ class Summary(NamedTuple):
     analyzed: GtidSet = GtidSet()
     decisive: GtidSet = GtidSet()
     effective: GtidSet = GtidSet()
+
+    def worth_leaving_out(self, gtids: GtidSet) -> GtidSet:
+        """Return the runs of empty transactions in `gtids` that would cost a server more than a gap in its GTID set."""
+        empty = gtids - self.effective
+        # Each gap slows down all commits that remain.
+        shortest = (len(gtids) - len(empty)) // MAX_GAPS
+        parts = empty.parts.items()
+        return GtidSet({source: tuple(run for run in runs if run[1] - run[0] >= shortest) for source, runs in parts})
 
 
 class Summaries(dict[str, Summary]):

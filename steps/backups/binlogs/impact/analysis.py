@@ -171,7 +171,7 @@ class _Pass:
         self._plan.summaries[self._fingerprint] = summary
         if self._plan.only:
             # A whole cluster needs every GTID, but a scratch server with some of the tables does not.
-            script.left_out = self._plan.gtids - summary.effective
+            script.left_out = summary.worth_leaving_out(self._plan.gtids)
         conflicts = [*self._catalog.conflicts(), *self._statements.existence.conflicts(), *_unknown_effects(unseen)]
         script.conflicts = list({conflict.subject: conflict for conflict in reversed(conflicts)}.values())[::-1]
         script.after = [*self._statements.accounts.cleanup(), *self._catalog.cleanup()]
