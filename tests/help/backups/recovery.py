@@ -1,5 +1,6 @@
 """Fixtures for tests that recover the shared MySQL server's binlog archive into a second server."""
 
+from collections import Counter
 from contextlib import contextmanager
 
 import pytest
@@ -7,10 +8,12 @@ import pytest
 from steps.backups.dump_format.source_settings import LIMITS, RESULTS
 from steps.backups.loading.rows import Target
 from steps.backups.recovery.run import recover
+from steps.clients.s3.download import ObjectStream
 from tests.help.backups.binlogs import Archived, sql
 from tests.help.backups.server import lone_server, test_address, versity_bucket
 from tests.help.mysql.group import ROOT, as_new
 from tests.help.server_fixtures import new_bucket
+from tests.help.waiting import eventually
 
 SECOND_ADDRESS = test_address(96, 42)
 CHANGED_SETTINGS = (*RESULTS, *LIMITS, "partial_revokes", "event_scheduler")
@@ -86,3 +89,27 @@ def recover_into(copy, cluster, *, accept_missing=False, invisible_key=False, **
     cluster.catch_up()
     plan = cluster.plan(**target)
     return recover(Target(copy.address, ROOT), plan, accept_missing=accept_missing, invisible_key=invisible_key)
+
+
+def count_downloads(monkeypatch):
+    """Return a Counter that counts the downloads of each object from now on, by key."""
+    downloads = Counter()
+    original = ObjectStream.__init__
+
+    def counting(stream, bucket, key, *others):
+        downloads[key] += 1
+        original(stream, bucket, key, *others)
+
+    monkeypatch.setattr(ObjectStream, "__init__", counting)
+    return downloads
+
+
+def archive_inserts(cluster, table, pieces):
+    """Archive each of several inserts in its own piece, and return the key of a file in the middle."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("steps.runbooks.archive_binlogs.archiver.PIECE_BYTES", 1)
+        with cluster.archiving() as archiver:
+            for number in range(pieces):
+                gtids = cluster.commit(f"INSERT INTO {table} (id) VALUES ({1000 + number})")
+                eventually(lambda gtids=gtids: archiver.known.contains(gtids))
+    return cluster.archive.piece(cluster.archive.extent().last.number - pieces // 2).file

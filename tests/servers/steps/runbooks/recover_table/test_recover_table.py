@@ -43,7 +43,7 @@ from steps.runbooks.recover_table.request import Request
 from steps.runbooks.recover_table.step import conclude, redacted_errors
 from steps.runbooks.recover_table.transfer import TemporaryDump, Transfer
 from tests.help.backups.binlogs import sql
-from tests.help.backups.recovery import empty, recover_into
+from tests.help.backups.recovery import archive_inserts, count_downloads, empty, recover_into
 from tests.help.killing import Killed
 from tests.help.mysql.group import ROOT
 from tests.help.runbooks.replace import at, definitions, die, leftovers
@@ -225,6 +225,39 @@ def test_approval_covers_more_rows(shop, approve):
     shop.commit("INSERT INTO app.orders VALUES (3, 2, 'c')")
     with pytest.raises(Killed):
         recover()
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("busy", ["app.audit", "app.customers"])
+def test_changes_to_other_tables_are_downloaded_once_and_not_replayed(shop, copy, monkeypatch, busy):
+    shop.commit("UPDATE app.orders SET note = 'c'")
+    middle = archive_inserts(shop, busy, 8)
+    last = shop.commit("UPDATE app.orders SET note = 'd' WHERE id = 2")
+    downloads = count_downloads(monkeypatch)
+
+    plan = prepared(shop, copy, "app.orders").plan
+
+    assert downloads[middle] == 1
+    assert sql(copy, "SELECT note FROM app.orders") == [("c",), ("d",)]
+    executed = GtidSet.parse(sql(copy, "SELECT @@gtid_executed")[0][0])
+    assert len(plan.gtids - executed) == 8 and executed.contains(last)
+
+
+@pytest.mark.variation
+def test_resumed_replay_of_some_tables_keeps_xa_and_shared_transactions(shop, copy):
+    shop.commit("XA START 'x'", "UPDATE app.orders SET note = 'x'", "XA END 'x'", "XA PREPARE 'x'", "XA COMMIT 'x'")
+    emptied = shop.commit("BEGIN", "INSERT INTO app.audit VALUES (8)", "SAVEPOINT s", "DELETE FROM app.audit", "COMMIT")
+    (first,) = shop.commit("INSERT INTO app.orders VALUES (3, 1, 'c')")
+    emptied |= shop.commit("SET binlog_transaction_compression = ON", "INSERT INTO app.audit VALUES (9)")
+    shop.commit("UPDATE app.orders SET note = 'd' WHERE id = 3")
+    scratch = prepared(shop, copy, "app.orders", until_gtid=first).scratch
+    _, plan, _, _ = planned(shop, "app.orders")
+
+    assert ScratchRecovery(plan.archive, plan.backup, scratch).replay(plan).verdict == "complete"
+
+    assert sql(copy, "TABLE app.orders") == sql(shop.primary, "TABLE app.orders")
+    assert plan.gtids - GtidSet.parse(sql(copy, "SELECT @@gtid_executed")[0][0]) == emptied
+    assert sql(copy, "XA RECOVER") == []
 
 
 def test_approval_for_a_physical_backup_covers_the_patterns():

@@ -11,6 +11,7 @@ from steps.core.errors import Refused
 from steps.runbooks.restore.find_backup import find_backup
 from steps.runbooks.restore.step import restore
 from tests.help.backups.binlogs import sql
+from tests.help.backups.recovery import archive_inserts, count_downloads
 from tests.help.backups.server import wait_for_a_free_name
 from tests.help.runbooks.replace import Killed, at, die
 from tests.help.runbooks.restore_shop import AFTER_SWAP, LOAD, SWAP, rows, shop, step, stop
@@ -153,6 +154,68 @@ def test_approved_recovery_may_replay_more_transactions(shop, approve, monkeypat
     assert sql(shop.primary, "SELECT phase FROM tiphys.restores") == [("done",)]
     monkeypatch.delenv(approved_plan.VARIABLE)
     step(restore, shop, "backup=latest", "abandon=true")  # Revert the recovery's settings on the shared server.
+
+
+@pytest.fixture
+def run_recovery(shop, monkeypatch):
+    """A function that makes the next step use a plan, and stop before its replay."""
+    # The source serves as the target here, so it has already executed the archived transactions.
+    monkeypatch.setattr("steps.backups.recovery.run._beyond_backup", lambda _, plan: plan.gtids - plan.gtids)
+    monkeypatch.setattr("steps.backups.recovery.conflicts.replay_relaxed", lambda *_: die())
+    monkeypatch.setenv("TIPHYS_BINLOG_SUMMARIES", "false")
+    return lambda plan: monkeypatch.setattr("steps.runbooks.restore.choice.find_plan", lambda *_: plan)
+
+
+def pass_on_summaries(monkeypatch, outputs):
+    """Do what the template does with the output, which is empty if the step has not written it."""
+    output = outputs / "internal_binlog_summaries"
+    monkeypatch.setenv("TIPHYS_BINLOG_SUMMARIES", output.read_text() if output.exists() else "")
+
+
+@pytest.mark.variation
+def test_approved_and_resumed_recovery_analyzes_the_archive_once(shop, approve, run_recovery, monkeypatch, tmp_path):
+    middle = archive_inserts(shop, "app.t", 6)
+    shown = shop.plan()
+    shop.commit("INSERT INTO app.t VALUES (3)")
+    shop.catch_up()
+    approved = shop.plan()
+    resumed = shop.plan()
+    shop.commit("DROP SCHEMA app")
+    downloads = count_downloads(monkeypatch)
+
+    run_recovery(shown)
+    approve(restore, "backup=latest", "until=latest")
+    pass_on_summaries(monkeypatch, tmp_path)
+    for plan in (approved, resumed):
+        run_recovery(plan)
+        with pytest.raises(Killed):
+            step(restore, shop, "backup=latest", "until=latest")
+        monkeypatch.setenv("TIPHYS_BINLOG_SUMMARIES", "false")  # Only the cluster has them for another run.
+
+    monkeypatch.delenv(approved_plan.VARIABLE)
+    step(restore, shop, "backup=latest", "abandon=true")  # Revert the recovery's settings on the shared server.
+    assert downloads[middle] == 1
+
+
+@pytest.mark.slow
+def test_conflict_after_the_approval_is_refused_before_the_load(shop, approve, run_recovery, monkeypatch, tmp_path):
+    skip = shop.commit("INSERT INTO app.t VALUES (3)")
+    shop.catch_up()
+    shown = shop.plan(skip=skip)
+    shop.commit("UPDATE app.t SET id = 4 WHERE id = 3")
+    shop.catch_up()
+    attempts = [shop.plan(skip=skip), shop.plan(skip=skip)]
+    shop.commit("DROP SCHEMA app")
+    run_recovery(shown)
+    approve(restore, "backup=latest", f"skip-gtid={skip}")
+
+    for plan in attempts:
+        # The second attempt finds the conflict in the transactions that the first one has called decisive.
+        pass_on_summaries(monkeypatch, tmp_path)
+        run_recovery(plan)
+        with pytest.raises(Refused, match=r"table app\.t: .* changes a row that is not in the copy"):
+            step(restore, shop, "backup=latest", f"skip-gtid={skip}")
+        assert sql(shop.primary, "SHOW SCHEMAS LIKE 'app'") == []
 
 
 @pytest.mark.variation
