@@ -350,6 +350,7 @@
     TIPHYS_APPROVED_AT: The time of the run's latest approval.
     TIPHYS_ANSWERED_RUN: The run in which the answer to the approval form was checked.
     TIPHYS_RUN_SECONDS: The seconds since the run started.
+    TIPHYS_BINLOG_SUMMARIES: What earlier steps of a restore have learned from their analysis of the binlog archive.
     TIPHYS_PLAN: Digests of the plan that awaits approval or was approved.
     TIPHYS_ON_STANDBY: Set if a custom runbook declares that it works on a standby.
     TIPHYS_RUNBOOK: The runbook whose output `next` the step writes.
