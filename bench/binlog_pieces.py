@@ -21,9 +21,9 @@ import click
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
+from binlog_parts.plain_replay import from_archive, timed
 from binlog_parts.slow_s3 import delayed
 from binlog_parts.write_load import SCHEMA, write
-from binlog_replay import from_archive, timed
 
 from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.backups.binlogs.archive.spans import gtids_of
