@@ -44,7 +44,9 @@ def run_archiver(job: dict[str, Any], bucket: Bucket, root: Credentials) -> None
 def run_recovery(job: dict[str, Any], bucket: Bucket, root: Credentials) -> None:
     backups = read_catalog(bucket, leftovers=False).latest(job["resource"]["metadata"]["name"], "tiphys")
     plan = plan_recovery(bucket, backups, RecoveryTarget(), None)
-    assert recover(Target(job["target"], root), plan).verdict == "complete"
+    # `find_primary` sets this field for a cluster of one server. Older checkouts do not have it.
+    options = {"is_only_server": True} if hasattr(Target, "is_only_server") else {}
+    assert recover(Target(job["target"], root, **options), plan).verdict == "complete"
 
 
 def cpu_seconds() -> float:

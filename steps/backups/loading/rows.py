@@ -87,6 +87,7 @@ class Target:
         sort_room: Returns the bytes that each member can use for sorting indexes.
         cluster: Name of the InnoDBCluster, for advice. It may be empty.
         pod: Name of the server's pod, for advice. It may be empty.
+        is_only_server: Whether the cluster is specified to have no other server, so that there can be no failover.
     """
 
     host: str
@@ -99,6 +100,7 @@ class Target:
     sort_room: Callable[[], int] = field(default=lambda: 0, compare=False)
     cluster: str = field(default="", compare=False)
     pod: str = field(default="", compare=False)
+    is_only_server: bool = field(default=False, compare=False)
 
     def take_lock(self, connection: Connection, name: str, seconds: float, busy: str) -> None:
         """Call `take_named_lock` for a session on this server."""

@@ -23,6 +23,7 @@ from steps.backups.loading.settings import prepare_cluster
 from steps.backups.loading.settings_plan import with_variables
 from steps.backups.loading.strict_mode import require_strict_tables
 from steps.backups.recovery.conflicts import foresee, replay_around_conflicts
+from steps.backups.recovery.durability import check_binary_log, resume_syncing, unsynced_binary_log
 from steps.backups.recovery.replay_settings import source_values
 from steps.backups.recovery.uncertain_accounts import LiveValue
 from steps.backups.restoring.load import LOCK_SECONDS, RestoreOutputs, check_server, check_tables, restore_from
@@ -67,7 +68,7 @@ def recover(
 
     Raises:
         Refused: The cluster is not empty, is incompatible or is past the target, or the plan has conflicts.
-            Nothing was changed.
+            Nothing was changed. Also raised if a crash of the host has damaged the unfinished recovery.
         StepError: The backup or archive is damaged, or the server rejected a transaction.
         Temporary: S3 or the server is unavailable. Calling this again resumes the recovery.
     """
@@ -94,6 +95,7 @@ def recover(
             save_parameters(connection, RECOVERY, parameters)
         during = {**SETTINGS, **state.source_values}
         temporary_settings.persist(target, {name: during[name] for name in during if name in state.settings})
+        resume_syncing(connection, state)
         _check_progress(connection, plan, state)
         if not state.outputs:
             original = original or read_plan(source)
@@ -113,7 +115,8 @@ def recover(
             )
             state.outputs = asdict(loaded)
             state.save(connection)
-        outputs = _replay(connection, target, plan, state, script, accept_missing, live_settings)
+        with unsynced_binary_log(connection, target, state):
+            outputs = _replay(connection, target, plan, state, script, accept_missing, live_settings)
         if keep_events_disabled:
             disable_events(connection, target, state)
         outputs = replace(outputs, disabled_events=list_disabled(connection, state))
@@ -129,6 +132,7 @@ def check_recovery(target: Target, plan: RecoveryPlan, invisible_key: bool, acce
     with target.session() as connection:
         check_limits(connection, plan)
         if (state := read_recovery(connection)) and not state.done:
+            check_binary_log(connection, state)
             _check_progress(connection, plan, state)
             return
         source = S3Source(plan.archive.bucket, backup_prefix(plan.backup.name))

@@ -39,14 +39,24 @@ PRIMARY_SECONDS = 120.0
 
 def find_primary(kube: Kube, cluster: str) -> Target:
     """Wait for a primary that accepts writes, and return it as the target of a restore."""
-    credentials = root_credentials(kube, kube.cluster(cluster))
+    resource = kube.cluster(cluster)
+    credentials = root_credentials(kube, resource)
     primary = wait_for_primary(kube, cluster, credentials)
     members = read_topology(kube, cluster, credentials=credentials).members
     others = tuple(member.address for member in members if member.address and member.address != primary)
     appliers = ApplierWatch(cluster, lambda: server_addresses(kube.servers(cluster)), credentials)
     sort_room = partial(read_sort_room, kube, cluster, credentials)
     pod = next((member.pod for member in members if member.address == primary), "")
-    return Target(primary, credentials, others=others, appliers=appliers, sort_room=sort_room, cluster=cluster, pod=pod)
+    return Target(
+        primary,
+        credentials,
+        others=others,
+        appliers=appliers,
+        sort_room=sort_room,
+        cluster=cluster,
+        pod=pod,
+        is_only_server=resource.server_count == 1 and not others,
+    )
 
 
 def on_primary(

@@ -52,7 +52,8 @@ def verify_replay(namespace: str, order: Path) -> VerifyReplayOutputs:
     request = load_record(VerificationRequest, order)
     kube = client.connect(namespace)
     credentials = root_credentials(kube, kube.cluster(request.scratch))
-    scratch = Target(wait_for_primary(kube, request.scratch, credentials), credentials)
+    primary = wait_for_primary(kube, request.scratch, credentials)
+    scratch = Target(primary, credentials, is_only_server=request.servers == 1)
     options = CompareOptions(server=request.compare_server, parallel=request.parallel, rate_limit=request.rate_limit)
     with closing(request.location.open()) as bucket, read_lease(bucket, request.backup, request.run, lingers=True):
         backup = next((candidate for candidate in finished_backups(bucket) if candidate.name == request.backup), None)

@@ -7,6 +7,7 @@ from contextlib import contextmanager, suppress
 from enum import StrEnum
 
 from steps.backups.loading.appliers import ApplierFailed
+from steps.backups.recovery.durability import BinaryLogLost
 from steps.backups.scratch.records import VerificationRequest, now, seconds_between
 from steps.backups.scratch.spec import scratch_profiles
 from steps.clients.kube.api import Object
@@ -66,7 +67,8 @@ def server_failure(error: Exception, raised: Collection[int] = (), pods: Sequenc
         return None
     missing = getattr(error.outputs, "missing_objects", "") if isinstance(error, Incomplete) else ""
     lacks_only_members = missing.startswith("member ")  # That output lists members last.
-    is_interrupted = isinstance(error, Temporary | TimedOut | TableCrash | ApplierFailed) or own & _INTERRUPTIONS
+    interruptions = Temporary | TimedOut | TableCrash | ApplierFailed | BinaryLogLost
+    is_interrupted = isinstance(error, interruptions) or own & _INTERRUPTIONS
     if is_interrupted or lacks_only_members or any(map(is_on_lost_node, pods)):
         return Failure.MEMORY if any(map(was_oom_killed, pods)) else Failure.INTERRUPTED
     return None

@@ -185,7 +185,9 @@ def test_recovery_survives_a_server_restart_without_running_events_early(platfor
             run = platform.submit("restore", **parameters)
         done = platform.ended(run, 600)
         assert done.phase == "Succeeded" and "recovery-channel-removed" in platform.logs(done), platform.logs(done)
+        assert "binlog-sync-paused" in platform.logs(done)
         with connect(platform, name) as connection:
+            assert query(connection, "SELECT @@sync_binlog") == [(1,)]
             seen = f"SELECT id FROM {counter.schema}.seen WHERE server = @@server_uuid"
             assert eventually(lambda: query(connection, seen)) == [(UPDATES,)]
             persisted = dict(query(connection, "TABLE performance_schema.persisted_variables"))

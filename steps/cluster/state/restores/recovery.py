@@ -34,6 +34,8 @@ class RecoveryState:
         disabled: Scheduled events that were disabled on request.
         refused: Transactions that the server rejected and the replay worked around, each with the server's message.
         summaries: The encoded summaries of the replay analysis, which shorten it if the replay is resumed.
+        unsynced_server: UUID of the server whose binary log may not be synced, or "" if there is none.
+        unlogged: The GTID set that was missing from that server's binary log before it stopped syncing.
     """
 
     backup: str
@@ -48,12 +50,18 @@ class RecoveryState:
     disabled: list[str] = field(default_factory=list)
     refused: dict[str, str] = field(default_factory=dict)
     summaries: str = ""
+    unsynced_server: str = ""
+    unlogged: str = ""
 
     def save(self, primary: Connection) -> None:
         """Write the state, creating its table if necessary."""
         query(primary, f"CREATE SCHEMA IF NOT EXISTS {SCHEMA} CHARACTER SET utf8mb4")
         query(primary, f"CREATE TABLE IF NOT EXISTS {_TABLE} (id INT PRIMARY KEY, state JSON NOT NULL)")
-        query(primary, f"REPLACE INTO {_TABLE} VALUES (1, %s)", [json.dumps(asdict(self))])
+        record = asdict(self)
+        if not self.unsynced_server:
+            # Older releases reject unknown fields, and their health checks and backups read this record too.
+            del record["unsynced_server"], record["unlogged"]
+        query(primary, f"REPLACE INTO {_TABLE} VALUES (1, %s)", [json.dumps(record)])
 
 
 def read_recovery(connection: Connection) -> RecoveryState | None:
