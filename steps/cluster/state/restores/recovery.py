@@ -58,9 +58,9 @@ class RecoveryState:
         query(primary, f"CREATE SCHEMA IF NOT EXISTS {SCHEMA} CHARACTER SET utf8mb4")
         query(primary, f"CREATE TABLE IF NOT EXISTS {_TABLE} (id INT PRIMARY KEY, state JSON NOT NULL)")
         record = asdict(self)
-        if not self.unsynced_server:
+        if self.done:
             # Older releases reject unknown fields, and their health checks and backups read this record too.
-            del record["unsynced_server"], record["unlogged"]
+            del record["summaries"], record["unsynced_server"], record["unlogged"]
         query(primary, f"REPLACE INTO {_TABLE} VALUES (1, %s)", [json.dumps(record)])
 
 
