@@ -128,6 +128,7 @@ bench: setup ## Run each benchmark that starts its own servers, at a small size
 	python bench/binlog_prune.py --removed 200
 	python bench/mirror_presence.py --pieces 1000
 	python bench/binlog_archive.py --transactions 1000 --rounds 1
+	python bench/busy_dump.py --dumps 1
 	python bench/recent_commits.py --megabytes 20
 	TIPHYS_MYSQL=8.4 python bench/undo_cascade.py --customers 200
 	python bench/move_tables.py --tables 30 --accounts 5 --megabytes 2

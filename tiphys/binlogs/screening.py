@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 from collections.abc import Collection, Iterator
 from datetime import datetime, timedelta
-from itertools import groupby
+from itertools import groupby, starmap
 from typing import NamedTuple
 
 from steps.clients.mysql.binlog.events import Event, Transaction
@@ -89,7 +89,6 @@ def _split(batch: Batch, checksum_bytes: int, window: Window, screen: Screen | N
 def _one_by_one(items: Iterator[Batch | Transaction | Event]) -> Iterator[Transaction | Passed]:
     for item in items:
         if isinstance(item, Batch):
-            for number, time in zip(item.numbers, item.times, strict=True):
-                yield Passed(Gtid(item.source, number), EPOCH + timedelta.resolution * time)
+            yield from starmap(Passed, item.commits())
         elif isinstance(item, Transaction):
             yield item

@@ -6,6 +6,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from itertools import starmap
 
 from steps.backups.binlogs.archive.commit_times import Commit, Doubt, decisive_pieces, find_stop, own_time
 from steps.backups.binlogs.archive.documents import DamagedArchive, Piece, iso
@@ -27,7 +28,8 @@ from steps.backups.binlogs.time_search import TimeSearch
 from steps.backups.catalog.listing import FAIL, Backup
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.encryption import PLAIN, Keyring, fingerprint_in, fingerprints_of
-from steps.clients.mysql.binlog.scanner import Scanner
+from steps.clients.mysql.binlog.events import Transaction
+from steps.clients.mysql.binlog.scanner import Batch, Scanner, Screen
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.clients.s3.bucket import Bucket
@@ -271,7 +273,11 @@ def commits_of(archive: Archive, piece: Piece, keyring: Keyring | None) -> Itera
         yield Commit(next(iter(piece.gtids)), piece.last_commit)
     elif piece.file:
         with open_piece(archive.bucket, piece, keyring, small_file(archive, piece)) as reader:
-            yield from (Commit(transaction.gtid, transaction.committed) for transaction in reader.transactions())
+            for item in reader.scan(Screen()):
+                if isinstance(item, Batch):
+                    yield from starmap(Commit, item.commits())
+                elif isinstance(item, Transaction):
+                    yield Commit(item.gtid, item.committed)
 
 
 def _first_commit(archive: Archive, number: int, keyring: Keyring | None) -> Commit | None:

@@ -20,9 +20,11 @@ from steps.clients.mysql.held_gtids import executed
 from steps.cluster.state.restores.recovery import CHANNEL, OF_CHANNEL, remove_channel
 from steps.core.errors import Refused, StepError, Temporary, TimedOut
 from steps.core.log import progress
-from steps.core.polling import now, poll
+from steps.core.polling import now, poll_with_backoff
 
 POLL_SECONDS = 0.1
+_MAX_POLL_SECONDS = 0.25
+"""Interval in a long replay, in which ten polls a second would use as much CPU time as the events do."""
 CONNECT_SECONDS = 60.0
 STATEMENT_SECONDS = 3600.0
 """Statement timeout. It is long because STOP REPLICA waits for the transactions that are being applied."""
@@ -129,7 +131,7 @@ def start_channel(connection: Connection, source: SourceServer) -> None:
 
 def _wait(connection: Connection, source: SourceServer, feed: ArchiveFeed) -> None:
     total = len(feed.remaining)
-    attempts = poll(CONNECT_SECONDS, POLL_SECONDS)
+    attempts = poll_with_backoff(CONNECT_SECONDS, POLL_SECONDS, _MAX_POLL_SECONDS)
     with progress("transactions", total, "transactions") as bar:
         for _ in attempts:
             feed.applied = executed(connection)
