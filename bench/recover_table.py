@@ -100,7 +100,7 @@ def timed(side: Callable[[Archived, Target], None], cluster: Archived) -> Figure
             server.join(bootstrap=True)
             started = time.monotonic()
             cpu = time.process_time()
-            side(cluster, Target(server.address, ROOT))
+            side(cluster, Target(server.address, ROOT, is_only_server=True))
             figures = {"seconds": time.monotonic() - started, "step_cpu_seconds": time.process_time() - cpu}
             assert sql(server, f"CHECKSUM TABLE {SMALL}") == sql(cluster.primary, f"CHECKSUM TABLE {SMALL}")
             return figures
