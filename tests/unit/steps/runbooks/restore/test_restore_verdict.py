@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from steps.backups.restoring.load import RestoreOutputs
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import Incomplete
 from steps.runbooks.restore import step
 
@@ -24,7 +25,9 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
 
     resolved = SimpleNamespace(source=None, name="b", ours=False, schemas=[], tables=[], left_out="")
     for name, value in {
-        "choice.client.connect": SimpleNamespace(cluster=lambda name: {}, find_cluster=lambda name: None),
+        "choice.client.connect": SimpleNamespace(
+            cluster=lambda name: Cluster({"spec": {"instances": 3}}), find_cluster=lambda name: None
+        ),
         "step.Bucket.from_environment": None,
         "request.resolve": resolved,
         "step.restore_from": MISSING,
