@@ -10,12 +10,13 @@ from steps.backups.binlogs.archive.prefetch import open_pieces
 from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.binlogs.replay.channel import CONNECT_SECONDS, channel_status, check_applier, start_channel
 from steps.backups.binlogs.replay.feed import AHEAD_BYTES, KEEPALIVE_SECONDS, OutputLog
-from steps.backups.binlogs.replay.source_server import serve
+from steps.backups.binlogs.replay.source_server import SourceServer, serve
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
+from steps.backups.recovery.run import SETTINGS
 from steps.clients.mysql.binlog.events import CHUNK_BYTES, Event, Transaction
 from steps.clients.mysql.binlog.scanner import Batch, Scanner, Screen
-from steps.clients.mysql.connection import query
+from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster.operations.standby_fence import Primary
@@ -28,6 +29,7 @@ from steps.orchestration.standby.source import Goal, Source
 
 IDLE_SECONDS = 60
 """Time without work after which the channel is removed, because a crashed server cannot rejoin while it has one."""
+_WORKERS = "replica_parallel_workers"
 
 
 class Replay:
@@ -82,7 +84,7 @@ class Replay:
         self._server = self._channel.enter_context(serve(connection.local_address, version, feed))
         self._channel.callback(feed.ended.set)
         self._channel.callback(remove_channel, connection)
-        start_channel(connection, self._server)
+        _start_with_more_workers(connection, self._server)
         self._connected_at = now()
         return feed
 
@@ -102,6 +104,16 @@ class Replay:
         elif now() - self._connected_at > CONNECT_SECONDS:
             address = f"{self._server.host}:{self._server.port}"
             raise StepError(f"The primary cannot connect to this step at {address}. Allow that in the NetworkPolicies.")
+
+
+def _start_with_more_workers(connection: Connection, server: SourceServer) -> None:
+    """Start the channel with a recovery's number of workers. It keeps them, so the setting is put back at once."""
+    [(own,)] = query(connection, f"SELECT @@{_WORKERS}")
+    try:
+        query(connection, f"SET GLOBAL {_WORKERS} = %s", [max(own, SETTINGS[_WORKERS])])
+        start_channel(connection, server)
+    finally:
+        query(connection, f"SET GLOBAL {_WORKERS} = %s", [own])
 
 
 class _Feed:

@@ -10,6 +10,7 @@ import pytest
 
 from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
 from steps.clients.kube.pods import name_of
+from steps.cluster.state.restores.recovery import OF_CHANNEL
 from tests.help.application.schema import SCHEMA, USER
 from tests.help.mysql.moving_shop import repeating
 from tests.help.s3.second_bucket import bucket_secret
@@ -22,6 +23,10 @@ pytestmark = [pytest.mark.variation, pytest.mark.timeout(3600)]
 
 FORCED = {"accept": "data-loss", "clients_stopped": True, "dry_run": False}
 PROBES = f"TABLE {SCHEMA}.probes"
+WORKERS = (
+    "SELECT COUNT(*), @@replica_parallel_workers FROM performance_schema.replication_applier_status_by_worker "
+    f"{OF_CHANNEL}"
+)
 
 
 def stop_runs(site, template):
@@ -41,6 +46,7 @@ def test_forced_promotion_loses_exactly_the_writes_after_the_reported_commit(pla
 
     with repeating(lambda: sites.try_write(source), 0.05):
         standby.wait_for(source)
+        assert standby.sql(WORKERS) == [(32, 4)], "only the follower's channel has more workers"
         platform.kube.label("innodbclusters", source.name, {"tiphys.dev/binlogs": "off"})
         stop_runs(source, "archive-binlogs")
         time.sleep(1)
