@@ -129,6 +129,8 @@ bench: setup ## Run each benchmark that starts its own servers, at a small size
 	python bench/mirror_presence.py --pieces 1000
 	python bench/binlog_archive.py --transactions 1000 --rounds 1
 	python bench/busy_dump.py --dumps 1
+	python bench/binlog_replay.py --transactions 500 --rounds 1
+	python bench/recover_table.py --transactions 2000 --rounds 1
 	python bench/recent_commits.py --megabytes 20
 	TIPHYS_MYSQL=8.4 python bench/undo_cascade.py --customers 200
 	python bench/move_tables.py --tables 30 --accounts 5 --megabytes 2
