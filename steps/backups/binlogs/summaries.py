@@ -1,4 +1,4 @@
-"""What a pass of the replay analysis has learned about the archive, so that a repetition can omit most of it.
+"""Summaries of the replay analysis, with which a repeated pass can omit most of the archive.
 
 A summary only saves time. If it is missing, unreadable or for other inputs, the pass reads every transaction.
 """

@@ -32,7 +32,7 @@ _AFTER_ROW_FLAGS = TABLE_ID.stop + 2
 
 
 class Handling(IntFlag):
-    """What to do with the row events of a table. ``scanner.lua`` uses the same values.
+    """The treatment of a table's row events. ``scanner.lua`` uses the same values.
 
     To show an event is to yield its whole transaction as a `Transaction`. An update or a delete is unlogged if the
     server would not have logged its cascades. `SHOW_REPLACE` shows an insert that follows a delete in one statement.
@@ -48,7 +48,7 @@ class Handling(IntFlag):
 
 @dataclass(frozen=True, kw_only=True)
 class Screen:
-    """Tells a scanner which transactions its caller needs. The caller must also handle ordinary ones that are shown.
+    """Selects the transactions that a scanner's caller needs. The caller must also handle ordinary ones that are shown.
 
     Attributes:
         wanted: The transactions to yield, or None for all. The others are only checked.
