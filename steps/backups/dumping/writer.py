@@ -22,6 +22,7 @@ from steps.backups.dump_format.row_hash import RowHash
 from steps.backups.dump_format.row_reader import Block
 from steps.backups.encryption import Cipher
 from steps.clients.s3.bucket import Bucket, ObjectExists, Upload
+from steps.clients.s3.inventory import delete_objects
 from steps.core.errors import StepError
 from steps.core.log import log
 
@@ -191,16 +192,16 @@ class BackupWriter:
         A write of ``tiphys.json`` that appeared to fail may have succeeded, so that file is deleted first. If this
         deletion fails, the other files are kept, because the backup may be listed as complete.
         """
-        names = [MANIFEST] * self._ending + list(self.files)
-        for done, name in enumerate(names):
-            try:
-                self.bucket.delete(self.prefix + name)
-            except StepError as error:
-                # Stop at the first failure, because each remaining deletion would probably be slow and fail too.
-                log("files-not-removed", prefix=self.prefix, files=len(names) - done, reason=str(error))
-                return
+        count = len(self.files) + self._ending
+        try:
+            if self._ending:
+                self.bucket.delete(self.prefix + MANIFEST)
+            delete_objects(self.bucket, [self.prefix + name for name in self.files])
+        except StepError as error:
+            log("files-not-removed", prefix=self.prefix, files=count, reason=str(error))
+            return
         self.unmark()
-        log("files-removed", prefix=self.prefix, files=len(names))
+        log("files-removed", prefix=self.prefix, files=count)
 
     def count(self, rows: int) -> None:
         with self._lock:

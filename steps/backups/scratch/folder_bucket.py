@@ -33,7 +33,7 @@ class FolderBucket(Bucket):
 
 
 class _Uploads:
-    """The boto3 calls of `Upload`, which sends its parts in order."""
+    """The boto3 calls of `BackupWriter` and of `Upload`, which sends its parts in order."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -51,6 +51,9 @@ class _Uploads:
 
     def abort_multipart_upload(self, **request: Any) -> None:
         (self._folder / request["Key"]).unlink(missing_ok=True)
+
+    def delete_objects(self, **_: Any) -> dict[str, Any]:
+        return {}  # The caller deletes each unconfirmed key by itself.
 
 
 def _append(path: Path, content: bytes) -> None:
