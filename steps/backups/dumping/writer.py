@@ -64,7 +64,7 @@ class BackupWriter:
 
     @contextmanager
     def in_background(self) -> Iterator[None]:
-        """Let `put` only queue its file, so that reading a small table does not wait for S3. The block's end waits."""
+        """Queue small files and the completion of uploads, so that the source does not wait. The block's end waits."""
         try:
             with SmallFiles(self.bucket.put) as self._queue:
                 yield
@@ -157,7 +157,7 @@ class BackupWriter:
                 sha256.update(block)
                 size += len(block)
             upload.write(compressor.flush())
-            upload.finish()
+            self.finish(upload, size)
         except BaseException:
             upload.abort()
             raise
@@ -171,7 +171,11 @@ class BackupWriter:
 
     def finish(self, upload: Upload, data_bytes: int) -> None:
         """Complete an upload, and record the file with its uncompressed size."""
-        upload.finish()
+        upload.send_rest()
+        if self._queue:
+            self._queue.submit(upload.complete, upload.abort)
+        else:
+            upload.complete()
         self._record(upload.key.removeprefix(self.prefix), File(upload.size, upload.sha256, data_bytes=data_bytes))
 
     def end(self, manifest: Manifest) -> None:
@@ -278,20 +282,26 @@ class SmallFiles:
 
     def put(self, name: str, content: bytes) -> None:
         """Queue a file for writing. An error from an earlier file is raised here or on exit."""
+        self.submit(lambda: self._write(name, content))
+
+    def submit(self, request: Callable[[], None], undo: Callable[[], None] = lambda: None) -> None:
+        """Queue a request like `put`. If it or an earlier one fails, `undo` is called."""
         self._slots.acquire()
         if self._error:
             self._slots.release()
             raise self._error
-        self._pool.submit(self._put, name, content)
+        self._pool.submit(self._run, request, undo)
 
-    def _put(self, name: str, content: bytes) -> None:
+    def _run(self, request: Callable[[], None], undo: Callable[[], None]) -> None:
         try:
             if self._error is None:
-                self._write(name, content)
+                request()
         except BaseException as error:
-            self._error = error
+            self._error = self._error or error
         finally:
             self._slots.release()
+        if self._error:
+            undo()
 
     def __enter__(self) -> SmallFiles:
         return self

@@ -144,6 +144,11 @@ class Upload:
         Args:
             check: Called as soon as `size` and `sha256` are final. If it raises an error, no object is created.
         """
+        self.send_rest(check)
+        self.complete()
+
+    def send_rest(self, check: Callable[[], None] | None = None) -> None:
+        """Do the first half of `finish`. Afterwards, the upload holds no content in memory."""
         if self._new_sealer is not None:
             self._seal(last=True)
         while self._id and len(self._buffer) > self._part_bytes:
@@ -154,9 +159,13 @@ class Upload:
         if not self._id:
             with known_sha256(content, self.sha256):
                 self.bucket.put(self.key, content)
-            return
-        if content:
+        elif content:
             self._send(content)
+
+    def complete(self) -> None:
+        """Do the second half of `finish`. This can take minutes, because some servers copy all parts."""
+        if not self._id:
+            return
         tried = False
 
         def attempt() -> None:

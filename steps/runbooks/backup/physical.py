@@ -122,7 +122,8 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
         if len(bucket.keys(prefix)) > 1:
             raise Temporary(taken)
         writer.mark(f"{OPERATOR_REQUESTS}/{options.name}", dumps(origin_fields(options.namespace)))
-        recording = _record_as_chosen(writer, cipher, credentials, options)
+        with writer.in_background():
+            recording = _record_as_chosen(writer, cipher, credentials, options)
         with _dial(credentials, options) as connection:
             after, end = _gtid_executed(connection), datetime.now(UTC)
             check_donor(connection, options.pod)

@@ -6,6 +6,7 @@ import hashlib
 import io
 import os
 import random
+import threading
 from typing import Any
 
 import pytest
@@ -14,7 +15,7 @@ from botocore.exceptions import ClientError
 
 from steps.backups.dump_format.layout import Chunk
 from steps.backups.dump_format.row_reader import Block
-from steps.backups.dumping.writer import BackupWriter
+from steps.backups.dumping.writer import CONNECTIONS, BackupWriter
 from steps.backups.encryption import Cipher, Key, Keyring
 from steps.clients.s3.bucket import Bucket, Upload
 from steps.core.errors import StepError
@@ -125,3 +126,44 @@ def test_encrypted_last_chunk_has_the_right_name_without_a_known_row_count(bucke
         stored = [decrypt(cipher, file, bucket.client.objects[f"b/{file}"]) for file in files]
         plain = [zstandard.ZstdDecompressor().decompressobj().decompress(each) for each in stored]
         assert b"".join(plain) == b"".join(rows[:count])
+
+
+def write_three_parts(writer: BackupWriter, name: str) -> None:
+    upload = writer.upload(name)
+    upload.write(bytes(2 * PART + 1))
+    writer.finish(upload, upload.size)
+
+
+def test_writer_does_not_wait_for_a_slow_completion(bucket: Bucket, monkeypatch: pytest.MonkeyPatch) -> None:
+    complete = bucket.client.complete_multipart_upload
+    written = threading.Event()
+
+    def complete_late(**request: Any) -> None:
+        assert written.wait(60)
+        complete(**request)
+
+    monkeypatch.setattr(bucket.client, "complete_multipart_upload", complete_late)
+    writer = BackupWriter(bucket, "b/", lambda _: None)
+    with writer.in_background():
+        write_three_parts(writer, "x")
+        assert len(bucket.client.parts["b/x"]) == 3 and not bucket.client.objects
+        written.set()
+    assert len(bucket.client.objects["b/x"]) == writer.files["x"].size == 2 * PART + 1
+
+
+def test_failed_completion_fails_the_writer_and_aborts_the_queued_uploads(
+    bucket: Bucket, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    written = threading.Event()
+
+    def refuse(**_: Any) -> None:
+        assert written.wait(60)
+        raise StepError("refused")
+
+    monkeypatch.setattr(bucket.client, "complete_multipart_upload", refuse)
+    writer = BackupWriter(bucket, "b/", lambda _: None)
+    with pytest.raises(StepError, match="refused"), writer.in_background():
+        for number in range(CONNECTIONS + 2):
+            write_three_parts(writer, str(number))
+        written.set()
+    assert not bucket.client.parts
