@@ -7,7 +7,7 @@ import hashlib
 import io
 from collections import deque
 from collections.abc import Callable, Mapping
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from typing import Any, Protocol
 
 from steps.clients.s3.retry import translate_errors, with_retries
@@ -164,22 +164,35 @@ class Upload:
 
     def complete(self) -> None:
         """Do the second half of `finish`. This can take minutes, because some servers copy all parts."""
+        from botocore.exceptions import ClientError
+
         if not self._id:
             return
+        request = {"Bucket": self.bucket.name, "Key": self._full_key, "UploadId": self._id}
         tried = False
 
         def attempt() -> None:
             nonlocal tried
             is_retry, tried = tried, True
-            if not (is_retry and self._is_complete()):
-                self.bucket.client.complete_multipart_upload(
-                    Bucket=self.bucket.name,
-                    Key=self._full_key,
-                    UploadId=self._id,
-                    MultipartUpload={"Parts": self._parts},
-                )
+            if is_retry and self._is_complete():
+                return
+            try:
+                self.bucket.client.complete_multipart_upload(**request, MultipartUpload={"Parts": self._parts})
+            except ClientError as error:
+                code = error.response.get("Error", {}).get("Code")
+                if code == "InvalidPart":
+                    self._refresh_etags(request)
+                elif not (is_retry and code == "NoSuchUpload"):  # An earlier attempt may be about to succeed.
+                    raise
+                raise Temporary(f"S3 bucket {self.bucket.name}: cannot complete {self.key}: {error}") from error
 
         with_retries(f"complete {self.key}", self.bucket.name, attempt)
+
+    def _refresh_etags(self, request: dict[str, str]) -> None:
+        """A part's first attempt can replace its retry. The content is the same, but with KMS, the ETag is not."""
+        with suppress(StepError), translate_errors("list parts", self.bucket.name):  # The policy need not allow this.
+            for part in self.bucket.client.list_parts(**request).get("Parts", []):
+                self._parts[part["PartNumber"] - 1]["ETag"] = part["ETag"]
 
     def abort(self) -> None:
         """Discard the uploaded parts. Errors are only logged, so that they do not hide the original error."""
