@@ -23,6 +23,7 @@ from steps.backups.dump_format.row_reader import Block
 from steps.backups.encryption import Cipher
 from steps.clients.s3.bucket import Bucket, ObjectExists, Upload
 from steps.clients.s3.inventory import delete_objects
+from steps.clients.s3.time_limits import EARLY_RETRIES, short_time_limits
 from steps.core.errors import StepError
 from steps.core.log import log
 
@@ -66,7 +67,7 @@ class BackupWriter:
     def in_background(self) -> Iterator[None]:
         """Queue small files and the completion of uploads, so that the source does not wait. The block's end waits."""
         try:
-            with SmallFiles(self.bucket.put) as self._queue:
+            with short_time_limits(EARLY_RETRIES), SmallFiles(self.bucket.put) as self._queue:
                 yield
         finally:
             self._queue = None

@@ -1,4 +1,4 @@
-"""Applies :mod:`steps.core.fence` to the connections of a boto3 client."""
+"""Applies :mod:`steps.core.fence` and the timeout of the current attempt to the connections of a boto3 client."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from functools import cache
 from http.client import HTTPConnection
 from typing import Any
 
+from steps.clients.s3.time_limits import attempt_timeout
 from steps.core import fence
 
 
@@ -24,6 +25,15 @@ def _fenced_pool(pool: Any) -> type:
 
 class _FencedConnection(HTTPConnection):
     _last_request = fence.NEW_CONNECTION
+
+    @property
+    def timeout(self) -> Any:
+        """The timeout that urllib3 uses to connect, to send each block, and to read the response."""
+        return min(self._timeout, attempt_timeout.get())
+
+    @timeout.setter
+    def timeout(self, seconds: Any) -> None:
+        self._timeout = seconds
 
     def close(self) -> None:
         self._last_request = fence.NEW_CONNECTION

@@ -6,11 +6,11 @@ import random
 import re
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from http import HTTPStatus
 from typing import Any, TypeVar
 
-from steps.clients.s3.time_limits import time_limits
+from steps.clients.s3.time_limits import limit_attempt, time_limits
 from steps.core.activity import working
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -196,12 +196,13 @@ def _hint(error: Any, code: str, status: int) -> str:
     return _HINTS.get(code, "Check the S3 server for the cause.")
 
 
-def with_retries(action: str, bucket: str, act: Callable[[], _T]) -> _T:
+def with_retries(action: str, bucket: str, act: Callable[[], _T], *, may_be_slow: bool = False) -> _T:
     """Call `act`, retrying with backoff after temporary errors. Each retry is logged.
 
     Args:
         action: Description of the request for logs and error messages.
         act: Function that sends the request. It must be safe to repeat.
+        may_be_slow: Whether the request is exempt from `TimeLimits.first_attempt`.
 
     Raises:
         StorageFull: The bucket has no room. The request is not retried.
@@ -211,7 +212,7 @@ def with_retries(action: str, bucket: str, act: Callable[[], _T]) -> _T:
     deadline = time.monotonic() + time_limits().retries
     for attempt, wait in enumerate((*BACKOFF_SECONDS, None), 1):
         try:
-            with translate_errors(action, bucket), working():
+            with translate_errors(action, bucket), working(), nullcontext() if may_be_slow else limit_attempt(attempt):
                 return act()
         except StorageFull:
             raise

@@ -186,7 +186,7 @@ class Upload:
                     raise
                 raise Temporary(f"S3 bucket {self.bucket.name}: cannot complete {self.key}: {error}") from error
 
-        with_retries(f"complete {self.key}", self.bucket.name, attempt)
+        with_retries(f"complete {self.key}", self.bucket.name, attempt, may_be_slow=True)
 
     def _refresh_etags(self, request: dict[str, str]) -> None:
         """A part's first attempt can replace its retry. The content is the same, but with KMS, the ETag is not."""

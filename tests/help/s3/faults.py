@@ -37,6 +37,8 @@ class Fault:
         times: Number of requests that fail.
         answer: Status and S3 error code to return without contacting the server.
         hang: Accept the request and never respond.
+        stall: Read nothing of the request body for this many seconds, so that the client cannot send all of it.
+        late: Read the request, and forward it after this many seconds, even if the client has left.
         cut_request: Close the connection after this many bytes of the request body.
         cut_answer: Close the connection after this many bytes of the response body.
         lose_answer: Forward the request, but drop the response.
@@ -57,6 +59,8 @@ class Fault:
     flip_request: int | None = None
     flip_answer: int | None = None
     drip: int | None = None
+    stall: float = 0
+    late: float = 0
     hits: int = 0
 
 
@@ -74,6 +78,8 @@ class Proxy:
         self._server, self._host = server, host
         self.faults: list[Fault] = []
         self.requests: list[Request] = []
+        self.delayed: set[asyncio.Task[Any] | None] = set()
+        """The connections with a stalled or late request."""
         self._loop = asyncio.new_event_loop()
         self._ready = threading.Event()
         self._thread = threading.Thread(target=self._run, name="s3-faults")
@@ -120,6 +126,7 @@ class Proxy:
             pass
         finally:
             self._tasks.discard(task)
+            self.delayed.discard(task)
             writer.transport.abort()
 
     def _fault(self, method: str, target: str) -> Fault:
@@ -142,6 +149,11 @@ class Proxy:
                 pass
             return False
         length = int(headers.get("content-length", 0))
+        if fault.stall or fault.late:
+            self.delayed.add(asyncio.current_task())
+        await asyncio.sleep(fault.stall)
+        content = bytearray(await reader.readexactly(length) if fault.late else b"")
+        await asyncio.sleep(fault.late)
         if "expect" in headers and (fault.answer or fault.cut_request is not None):
             writer.write(CONTINUE)
         if fault.cut_request is not None:
@@ -168,7 +180,6 @@ class Proxy:
             elif "expect" in headers:
                 refused = b""
                 writer.write(CONTINUE)
-            content = bytearray()
             while len(content) < length:
                 content += await reader.readexactly(min(fault.drip or length, length - len(content)))
                 await asyncio.sleep(0.005 if fault.drip else 0)
@@ -199,6 +210,7 @@ class Proxy:
             await writer.drain()
             if fault.drip:
                 await asyncio.sleep(0.005)
+        self.delayed.discard(asyncio.current_task())
         return not refused
 
 

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from steps.clients.s3 import retry
+from steps.clients.s3 import retry, time_limits
 from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.inventory import list_uploads
@@ -26,6 +26,7 @@ from steps.core.errors import StepError, Temporary
 from tests.help import PROJECT
 from tests.help.backups.server import clear_bucket
 from tests.help.s3.faults import ALWAYS, Fault, Proxy, Server, bucket_of, retries
+from tests.help.waiting import eventually
 
 PART = 5 * 1024 * 1024
 CONTENT = os.urandom(400_000)
@@ -411,3 +412,33 @@ def test_listing_that_was_cut_off_is_never_empty(bucket: Bucket, direct: Bucket,
             listing("a/")
     with pytest.raises(Temporary), translate_errors("list parts", bucket.name):
         bucket.client.list_parts(Bucket=bucket.name, Key="a/open", UploadId=begun)
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("fault", [{"late": 10}, {"stall": 10}], ids=["response", "request body"])
+def test_early_retry_comes_before_the_timeout_of_the_client(
+    bucket: Bucket, direct: Bucket, proxy: Proxy, fault: dict[str, Any], capsys: Any
+) -> None:
+    time_limits._recent_seconds.clear()
+    content = LARGE * 4  # This is more than the buffers of both sockets hold.
+    proxy.meet(Fault("PUT", **fault))
+    with time_limits.short_time_limits(time_limits.TimeLimits(first_attempt=0.5)):
+        bucket.put("x", content)
+    assert retries(capsys)
+    eventually(lambda: not proxy.delayed, "the first attempt to end")
+    assert same(direct.get("x"), content)
+
+
+@pytest.mark.variation
+def test_early_retries_do_not_end_a_slow_request_that_advances(
+    bucket: Bucket, direct: Bucket, proxy: Proxy, monkeypatch: pytest.MonkeyPatch, capsys: Any
+) -> None:
+    time_limits._recent_seconds.clear()
+    proxy.meet(Fault("PUT", times=ALWAYS, drip=20_000))  # A part takes at least 1.3 s.
+    monkeypatch.setattr(retry, "BACKOFF_SECONDS", (0.01,) * 6)
+    with time_limits.short_time_limits(time_limits.TimeLimits(first_attempt=0.5)):
+        upload(bucket)
+        retries(capsys)
+        upload(bucket)
+    assert not retries(capsys), "the timeout did not adapt to the link"
+    assert same(direct.get("x"), LARGE)
