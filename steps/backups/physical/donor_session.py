@@ -22,8 +22,6 @@ MONITOR_TIMEOUT_SECONDS = 60
 """The `wait_timeout` of the monitoring session, after which the server closes it if the backup pod's node is lost."""
 END_SECONDS = 60.0
 
-_HELPERS = f"SELECT id FROM information_schema.processlist WHERE IS_USED_LOCK(CONCAT('{CLONE_LOCK}.', id)) = id"
-
 
 def take_lock(connection: Connection, name: str, what: str) -> None:
     """Acquire a user-level lock for the rest of the session. Raise Temporary if another backup holds it."""
@@ -52,7 +50,10 @@ def end_session(connection: Connection, session_id: int, what: str) -> None:
         return
     # Also kill the clone's additional connections, because the main session cannot end while they are open.
     # Unless it is killed, a connection that is blocked in a write stays open until `net_write_timeout` expires.
-    for (victim,) in [(session_id,), *query(connection, _HELPERS)]:
+    # Read no table here. While a RENAME TABLE waits for the clone, no session can open one (seen with 9.7.4).
+    clones = [row[0] for row in query(connection, "SHOW PROCESSLIST") if row[4] == "clone"]
+    helpers = [number for number in clones if holder(connection, f"{CLONE_LOCK}.{number}") == number]
+    for victim in [session_id, *helpers]:
         with suppress_mysql(UNKNOWN_SESSION):
             kill_session(connection, victim)
     for _ in poll(END_SECONDS, interval=0.05):

@@ -25,7 +25,7 @@ from steps.backups.physical import donor_session
 from steps.backups.physical.base import BaseWriter
 from steps.backups.physical.delta import DeltaCodec
 from steps.backups.physical.frames import BlockEncoder
-from steps.backups.physical.monitor import TOO_MANY_CLONES, Monitor, check_donor, count_encrypted
+from steps.backups.physical.monitor import BLOCKED_SECONDS, TOO_MANY_CLONES, Monitor, check_donor, count_encrypted
 from steps.backups.physical.protocol import CloneError, Stage
 from steps.backups.physical.recorder import Recorder
 from steps.backups.physical.stored import PARAMETERS, Recording, RootAccount
@@ -167,10 +167,11 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
 
 
 @contextmanager
-def _dial(credentials: Credentials, options: PhysicalOptions) -> Iterator[Connection]:
-    with session(options.address, SERVER_PORT, credentials, what=options.pod, timeout=30) as connection:
-        query(connection, f"SET SESSION {NO_CLIENT_LIMITS}, net_write_timeout = 60")
-        yield connection
+def _dial(credentials: Credentials, options: PhysicalOptions, read_timeout: float = 30) -> Iterator[Connection]:
+    address = options.address
+    with session(address, SERVER_PORT, credentials, what=options.pod, timeout=30, read_timeout=read_timeout) as opened:
+        query(opened, f"SET SESSION {NO_CLIENT_LIMITS}, net_write_timeout = 60")
+        yield opened
 
 
 def _gtid_executed(connection: Connection) -> str:
@@ -214,8 +215,10 @@ def _record(  # noqa: C901
             yield connection
 
     recorder = Recorder(dial_helper, writer, options.connections, advance, new_encoder)
+    # A RENAME TABLE that waits for the clone also blocks the monitor's query, whose timeout then ends the backup.
+    monitoring = _dial(credentials, options, BLOCKED_SECONDS)
     try:
-        with _dial(credentials, options) as control, _dial(credentials, options) as main, ThreadPoolExecutor(1) as pool:
+        with monitoring as control, _dial(credentials, options) as main, ThreadPoolExecutor(1) as pool:
             query(control, f"SET SESSION wait_timeout = {donor_session.MONITOR_TIMEOUT_SECONDS}")
             donor_session.take_lock(control, donor_session.MONITOR_LOCK, options.pod)
             if abandoned := donor_session.holder(control, donor_session.CLONE_LOCK):

@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from ipaddress import ip_network
 from types import SimpleNamespace
@@ -19,6 +20,7 @@ from steps.backups.physical import monitor, playback, protocol
 from steps.backups.physical.donor import serve
 from steps.backups.physical.frames import DamagedObject
 from steps.backups.physical.protocol import Stage
+from steps.backups.physical.recorder import Recorder
 from steps.backups.physical.seeding.recipient import remove_channels, undo_replica_role
 from steps.backups.physical.seeding.seed import BACKUP_ANNOTATION
 from steps.backups.physical.unpack import unpack
@@ -331,6 +333,33 @@ def test_stalled_upload_releases_the_donor_before_the_upload_returns(original, b
     with pytest.raises(Temporary, match="S3 has not accepted an upload"):
         take(bucket, cluster="stalled")
     assert released and not leftovers(bucket, "stalled")
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("connections", [1, 3])
+def test_rename_that_waits_for_a_stalled_upload_is_released(original, bucket, monkeypatch, capsys, connections):
+    """Such a statement keeps all sessions from opening a table, including those of the monitor and the release."""
+    monkeypatch.setattr("steps.runbooks.backup.physical.BLOCKED_SECONDS", 3)
+    fill(SOURCE, "big.rows", 40)
+    space = sql(SOURCE, "SELECT space FROM information_schema.innodb_tables WHERE name = 'big/rows'")[0][0]
+    receive_block = Recorder._receive_block
+    first = threading.Lock()
+
+    def stall(self, link, descriptor, current):
+        block = protocol.Block.parse(descriptor)
+        if block.stage == Stage.FILE_COPY and self._space_of(block.file) == space and first.acquire(blocking=False):
+            with self._storing():
+                sql(SOURCE, "DO SLEEP(1)", "RENAME TABLE big.rows TO big.moved")
+        return receive_block(self, link, descriptor, current)
+
+    monkeypatch.setattr(Recorder, "_receive_block", stall)
+    try:
+        with pytest.raises(Temporary, match="3024"):
+            take(bucket, cluster="renamed", parallel=connections)
+    finally:
+        sql(SOURCE, "DROP SCHEMA big")
+    assert "clone-session-ended" in capsys.readouterr().err
+    assert not leftovers(bucket, "renamed")
 
 
 @pytest.mark.soak
