@@ -11,10 +11,9 @@ from steps.core.text import join_names
 
 TOO_MANY_CLONES = 3634
 STALL_SECONDS = 20.0
-"""Maximum time that an S3 upload may stall before the backup is aborted.
-
-While an upload is stalled, DDL on the table being sent is blocked. The donor itself gives up after 60 s.
-"""
+"""Maximum time that an S3 upload may stall if DDL is running, because DDL on the table being sent is blocked."""
+HARMLESS_STALL_SECONDS = 50.0
+"""The same limit without DDL. The donor itself gives up after the `net_write_timeout` of 60 s."""
 BLOCKED_SECONDS = 20.0
 """Maximum time that the backup may block a statement on the donor.
 
@@ -103,12 +102,13 @@ class Monitor:
     def check(self, now: float) -> None:
         """Raise an error if the backup must be aborted to protect the donor. Call this about once per second."""
         what, stages = self._what, self._recorder.stages.copy()
-        if self._recorder.stalled_seconds() > STALL_SECONDS:
+        refused_clones, lsn, blocked, altering = self._read()
+        stall_limit = STALL_SECONDS if blocked or altering else HARMLESS_STALL_SECONDS
+        if self._recorder.stalled_seconds() > stall_limit:
             raise Temporary(
-                f"S3 has not accepted an upload for {STALL_SECONDS:.0f} s. The backup was aborted because waiting "
+                f"S3 has not accepted an upload for {stall_limit:.0f} s. The backup was aborted because waiting "
                 f"would delay DDL on {what}. Check the S3 server and the network."
             )
-        refused_clones, lsn, blocked, altering = self._read()
         if stages and refused_clones > self._refused_clones:
             raise DonorNeeded(
                 f"The backup was aborted because another server needs to clone {what}, which can serve only one "

@@ -12,7 +12,7 @@ from steps.backups.dumping import dump, writer
 from steps.backups.loading.rows import Target
 from steps.backups.physical import monitor
 from steps.backups.restoring.load import restore_from
-from steps.clients.s3 import time_limits
+from steps.clients.s3 import retry, time_limits
 from tests.help.backups.differentials import restored, take_next
 from tests.help.backups.physical import KEY, SOURCE, clone_server, contents, fill, sql, take
 from tests.help.backups.server import clear_bucket
@@ -27,11 +27,12 @@ ONE_CONNECTION_MIB = 136
 class Limits(NamedTuple):
     first_attempt: float
     stall: float
+    harmless_stall: float
     hang: float
 
 
-REAL = Limits(writer.EARLY_RETRIES.first_attempt, monitor.STALL_SECONDS, hang=60)
-SCALED = Limits(first_attempt=1, stall=14, hang=15)
+REAL = Limits(writer.EARLY_RETRIES.first_attempt, monitor.STALL_SECONDS, monitor.HARMLESS_STALL_SECONDS, hang=60)
+SCALED = Limits(first_attempt=1, stall=4, harmless_stall=14, hang=15)
 
 
 @pytest.fixture(
@@ -44,6 +45,7 @@ def limits(request, monkeypatch):
     time_limits._recent_seconds.clear()
     monkeypatch.setattr(writer, "EARLY_RETRIES", time_limits.TimeLimits(first_attempt=request.param.first_attempt))
     monkeypatch.setattr(monitor, "STALL_SECONDS", request.param.stall)
+    monkeypatch.setattr(monitor, "HARMLESS_STALL_SECONDS", request.param.harmless_stall)
     return request.param
 
 
@@ -94,6 +96,15 @@ def test_physical_backup_survives_five_requests_that_hang(limits, bucket, proxy,
     with meeting(proxy, five_hangs(limits.hang, "file-copy"), capsys):
         manifest = take(bucket, memory=ONE_CONNECTION_MIB)
     assert restored(bucket, manifest.name, SOURCE, tmp_path) == contents(SOURCE) != {}
+
+
+def test_physical_backup_outlasts_the_stall_limit_if_no_ddl_waits(limits, bucket, proxy, capsys, tmp_path):
+    proxy.meet(fault := Fault("PUT", "file-copy.*partNumber=2", hang=True, times=2))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(retry, "BACKOFF_SECONDS", (limits.stall / 4,) * 6)
+        manifest = take(bucket, memory=ONE_CONNECTION_MIB)
+    assert fault.hits > fault.times
+    assert restored(bucket, manifest.name, SOURCE, tmp_path) == contents(SOURCE)
 
 
 def test_differential_survives_reads_of_its_base_that_hang(limits, bucket, proxy, capsys, tmp_path):

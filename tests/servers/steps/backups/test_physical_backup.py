@@ -325,7 +325,7 @@ def test_stalled_upload_releases_the_donor_before_the_upload_returns(original, b
 
     def stall(key, content):
         if "file-copy.0" in key and not released:
-            monkeypatch.setattr(monitor, "STALL_SECONDS", 0.1)
+            monkeypatch.setattr(monitor, "HARMLESS_STALL_SECONDS", 0.1)
             released.append(eventually(lambda: donor_is_free(original), "the donor to be released"))
         put(key, content)
 
