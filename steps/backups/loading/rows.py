@@ -112,11 +112,11 @@ class Target:
             self.appliers.check_if_due()
 
     @contextmanager
-    def session(self, patience: float = 900) -> Iterator[Connection]:
+    def session(self, patience: float | None = 900) -> Iterator[Connection]:
         """Open a session for loading a dump. It uses UTC, skips foreign key checks and relaxes table requirements.
 
         Args:
-            patience: Timeout for one statement, in seconds.
+            patience: Timeout for one statement, in seconds, or None for no limit.
         """
         with session(
             self.host, self.port, self.credentials, what="the primary", read_timeout=patience, local_infile=True

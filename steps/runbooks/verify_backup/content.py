@@ -29,8 +29,11 @@ from steps.core.text import join_names
 from steps.core.threads import share_work
 from steps.runbooks.verify_backup.server_failure import server_failure
 
-READ_TIMEOUT_SECONDS = 4 * 3600.0
-"""Timeout per statement. CHECK TABLE returns nothing until it has read the whole table."""
+READ_TIMEOUT_SECONDS: float | None = None
+"""Statements have no time limit, because CHECK TABLE returns nothing until it has read the whole table.
+
+TCP keepalive ends the wait if the server's node is lost, and the liveness probe restarts a server that is frozen.
+"""
 
 _SERVER = "the scratch cluster"
 
@@ -64,7 +67,9 @@ def compare_tables(target: Target, plan: RestorePlan, manifest: Manifest, parall
     """
     found = {table.name: _TableFindings() for table in plan.tables}
     lock = threading.Lock()
-    bar = Progress("tables", plan.data_bytes, "bytes")
+    # CHECK TABLE reads all rows, and the comparison reads those of the comparable chunks again.
+    compared = sum(chunk.data_bytes for chunk in plan.chunks if manifest.files[chunk.file].is_comparable)
+    bar = Progress("tables", plan.data_bytes + compared, "bytes")
 
     def advance(size: int) -> None:
         with lock:
@@ -89,7 +94,7 @@ def compare_tables(target: Target, plan: RestorePlan, manifest: Manifest, parall
     return [_table_result(table, found[table.name]) for table in plan.tables]
 
 
-def _tasks(  # noqa: C901
+def _tasks(
     table: TablePlan, manifest: Manifest, lock: threading.Lock, advance: Callable[[int], None]
 ) -> Iterable[_Task]:
     name = f"{quoted(table.meta.schema)}.{quoted(table.meta.table)}"
@@ -97,21 +102,6 @@ def _tasks(  # noqa: C901
 
     def count(connection: Connection, found: _TableFindings) -> None:
         found.rows = int(query(connection, f"SELECT COUNT(*) FROM {name}")[0][0])
-
-    def check(connection: Connection, found: _TableFindings) -> None:
-        messages = [(str(row[2]), str(row[3])) for row in query(connection, f"CHECK TABLE {name}")]
-        found.check = messages[-1][1] if messages else "nothing"
-        if wrong := [
-            text for kind, text in messages if kind not in ("status", "note") or (kind, text) == ("status", "")
-        ]:
-            with lock:
-                found.bad.append(f"CHECK TABLE reports: {'; '.join(wrong[:3])}")
-        elif not size and [kind for kind, _ in messages] == ["note"]:
-            # CHECK TABLE returns only a note for engines such as MEMORY. Accept that if the table is empty.
-            found.check = "not supported"
-        elif found.check != "OK":
-            with lock:
-                found.bad.append(f"CHECK TABLE returned {found.check} instead of OK")
 
     def recompute(connection: Connection, found: _TableFindings) -> None:
         query(connection, SESSION_SQL)
@@ -130,7 +120,7 @@ def _tasks(  # noqa: C901
     if table.meta.mixed_columns or (zoned and table.meta.time_zone):
         yield _Task(table.name, size // 4, recompute)
     yield _Task(table.name, size // 4, count)
-    yield _Task(table.name, size // 2, check)
+    yield _Task(table.name, size // 2, _check_table(name, size, lock, advance))
     for chunk in table.chunks:
         file = manifest.files[chunk.file]
         if not file.is_comparable:
@@ -140,6 +130,28 @@ def _tasks(  # noqa: C901
             if chunk.types:
                 types = manifest.files[chunk.types.file]
                 yield _Task(table.name, chunk.data_bytes, _compare_types(table, chunk.file, file, types, lock))
+
+
+def _check_table(
+    name: str, size: int, lock: threading.Lock, advance: Callable[[int], None]
+) -> Callable[[Connection, _TableFindings], None]:
+    def work(connection: Connection, found: _TableFindings) -> None:
+        messages = [(str(row[2]), str(row[3])) for row in query(connection, f"CHECK TABLE {name}")]
+        advance(size)
+        found.check = messages[-1][1] if messages else "nothing"
+        if wrong := [
+            text for kind, text in messages if kind not in ("status", "note") or (kind, text) == ("status", "")
+        ]:
+            with lock:
+                found.bad.append(f"CHECK TABLE reports: {'; '.join(wrong[:3])}")
+        elif not size and [kind for kind, _ in messages] == ["note"]:
+            # CHECK TABLE returns only a note for engines such as MEMORY. Accept that if the table is empty.
+            found.check = "not supported"
+        elif found.check != "OK":
+            with lock:
+                found.bad.append(f"CHECK TABLE returned {found.check} instead of OK")
+
+    return work
 
 
 def _count_uncompared(lock: threading.Lock) -> Callable[[Connection, _TableFindings], None]:
