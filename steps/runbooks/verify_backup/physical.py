@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from collections import Counter
+from collections.abc import Callable, Iterator
 
 from steps.backups.dump_format.metadata import TablePlan
 from steps.backups.loading.rows import Target
@@ -13,6 +15,7 @@ from steps.clients.mysql.connection import Connection, query, quoted
 from steps.core.errors import Temporary
 from steps.core.log import log, progress
 from steps.core.polling import poll
+from steps.core.threads import share_work
 from steps.runbooks.verify_backup.content import READ_TIMEOUT_SECONDS
 from steps.runbooks.verify_backup.queries import run_queries
 from steps.runbooks.verify_backup.step import moment_of
@@ -22,6 +25,7 @@ NOTE = (
     "Set compare=source to compare them with the live cluster."
 )
 CRASHED = "the server went down twice while it checked this table, which indicates a corrupt page"
+_FILE_SIZES = "SELECT name, file_size FROM information_schema.innodb_tablespaces"
 
 
 def check_clone(request: VerificationRequest, target: Target) -> DataResult:
@@ -29,20 +33,26 @@ def check_clone(request: VerificationRequest, target: Target) -> DataResult:
     started = now()
     with target.session() as connection:
         plans = read_baseline(connection).tables
+        sizes = _table_sizes(connection, plans)
+    # Start with the largest tables, so that all connections finish at about the same time.
+    by_size = sorted(plans, key=lambda table: sizes[_name(table)], reverse=True)
     results: dict[str, TableResult] = {}
+    lock = threading.Lock()
+
+    def record(table: TablePlan, result: TableResult) -> None:
+        with lock:
+            results[_name(table)] = result
+            bar.advance(sizes[_name(table)])
+
     crashed = False
-    with ThreadPoolExecutor(request.parallel) as pool, progress("tables", len(plans), "tables") as bar:
-        while not crashed and (rest := [table for table in plans if _name(table) not in results]):
-            batches = [rest[start : start + 20] for start in range(0, len(rest), 20)]
-            interrupted = []
-            for table in pool.map(lambda batch: _check_batch(target, batch, results), batches):
-                interrupted += [table] if table else []
-                bar.advance(len(results) - bar.done)
+    with progress("tables", sum(sizes.values()), "bytes") as bar:
+        while not crashed and (rest := [table for table in by_size if _name(table) not in results]):
+            interrupted = _check_tables(target, rest, request.parallel, record)
             if not interrupted and len(results) < len(plans):
                 raise Temporary(f"The scratch server at {target.host} became unavailable during the checks.")
             # A crash interrupts all running checks, so repeat them one at a time to find the table that caused it.
             for table in interrupted:
-                results[_name(table)] = _check_again(target, table, request.timeout_seconds)
+                record(table, _check_again(target, table, request.timeout_seconds))
                 if crashed := CRASHED in results[_name(table)].bad:
                     break
     tables = tuple(results[_name(table)] for table in plans if _name(table) in results)
@@ -58,16 +68,32 @@ def _name(table: TablePlan) -> str:
     return f"{quoted(table.meta.schema)}.{quoted(table.meta.table)}"
 
 
-def _check_batch(target: Target, tables: list[TablePlan], results: dict[str, TableResult]) -> TablePlan | None:
-    """Check tables and add them to `results`. If the connection is lost, return the table that was being checked."""
-    table = None
-    try:
-        with target.session(READ_TIMEOUT_SECONDS) as connection:
-            for table in tables:
-                results[_name(table)] = _check_table(connection, table)
-    except Temporary:
-        return table
-    return None
+def _table_sizes(connection: Connection, tables: list[TablePlan]) -> dict[str, int]:
+    """Return the size of each table's files. A table in a shared tablespace counts as one byte."""
+    files: Counter[str] = Counter()
+    for tablespace, size in query(connection, _FILE_SIZES):
+        files[tablespace.partition("#p#")[0]] += size or 0  # Each partition has its own file.
+    return {_name(table): files[f"{table.meta.schema}/{table.meta.table}"] or 1 for table in tables}
+
+
+def _check_tables(
+    target: Target, tables: list[TablePlan], parallel: int, record: Callable[[TablePlan, TableResult], None]
+) -> list[TablePlan]:
+    """Check tables over several connections. Return those whose check lost its connection, which is not replaced."""
+    interrupted: list[TablePlan] = []
+
+    def work(pending: Iterator[TablePlan]) -> None:
+        table = None
+        try:
+            with target.session(READ_TIMEOUT_SECONDS) as connection:
+                for table in pending:
+                    record(table, _check_table(connection, table))
+        except Temporary:
+            if table:
+                interrupted.append(table)
+
+    share_work(work, tables, min(parallel, len(tables)))
+    return interrupted
 
 
 def _check_again(target: Target, table: TablePlan, seconds: float) -> TableResult:

@@ -6,6 +6,7 @@ import subprocess
 import sys
 import threading
 from contextlib import contextmanager
+from dataclasses import replace
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -71,7 +72,7 @@ def test_only_a_table_that_crashes_the_server_twice_is_reported_as_corrupt(tmp_p
         query, kills = physical.query, [server.kill]
 
         def kill_once(connection, statement):
-            if kills:
+            if kills and statement.startswith("CHECK TABLE"):
                 kills.pop()()
             return query(connection, statement)
 
@@ -87,7 +88,7 @@ def test_only_a_table_that_crashes_the_server_twice_is_reported_as_corrupt(tmp_p
         server.start()
         server.wait()
         with supervised(server):
-            result = physical.check_clone(order, Target(COPY, ROOT))
+            result = physical.check_clone(replace(order, parallel=1), Target(COPY, ROOT))
     assert [(table.name, table.bad) for table in result.tables] == [
         ("shop.good", ()),
         ("shop.bad", (physical.CRASHED,)),
