@@ -46,8 +46,8 @@ RUN_KIB = 380
 MOVING = _size("250m", "320Mi", "2Gi", cpu_limit="4")
 """Resources for a step that copies data.
 
-A backup uses up to its `memory` parameter, 256 MiB by default. With the maximum of 32 connections, it uses at most 1812
-MiB (:mod:`steps.backups.dumping.memory`).
+A backup uses up to its `memory` parameter: by default 256 MiB for four connections, and 1236 MiB for 32. No setting
+makes it use more than 1812 MiB (:mod:`steps.backups.dumping.memory`).
 """
 
 ARCHIVING = _size("100m", "288Mi", "512Mi")

@@ -20,6 +20,8 @@ MIN_PART_BYTES, MAX_PART_BYTES = 5 * MIB, 16 * MIB
 """Upload part size limits. S3 requires at least 5 MiB except for the last part. Parts over 16 MiB are no faster."""
 BYTES_PER_CHUNK = 64 * 1000 * 1000
 MEMORY_MIB = 256
+USABLE_SHARE = 0.75
+"""The share of a pod's memory limit that a backup plans with. The rest is for large rows and the manifest."""
 
 
 @dataclass(frozen=True)
@@ -44,3 +46,9 @@ def plan_memory(memory_mib: int, wanted: int) -> MemoryBudget:
         )
     part = (free * MIB // readers - READER_MIB * MIB) // PART_COPIES
     return MemoryBudget(readers, min(part, MAX_PART_BYTES))
+
+
+def memory_for(connections: int) -> int:
+    """Return the memory in MiB that gives each connection as much as one of the default four has."""
+    per_connection = (MEMORY_MIB - FIXED_MIB) // 4
+    return max(MEMORY_MIB, FIXED_MIB + connections * per_connection)

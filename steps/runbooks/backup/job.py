@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import time
 from contextlib import nullcontext
@@ -17,7 +18,7 @@ from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source_settings import read_settings
 from steps.backups.dumping.dump import DumpOptions, write_backup
-from steps.backups.dumping.memory import BYTES_PER_CHUNK, MEMORY_MIB, plan_memory
+from steps.backups.dumping.memory import BYTES_PER_CHUNK, MEMORY_MIB, USABLE_SHARE, memory_for, plan_memory
 from steps.backups.dumping.primary_lock import block_ddl
 from steps.backups.dumping.snapshot import LOCK_TIMEOUT_SECONDS, take_snapshot
 from steps.backups.dumping.source_member import choose_source
@@ -30,6 +31,8 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.operations.election import election_weights
 from steps.cluster.state.events import ENABLED, read_group_events
 from steps.cluster.state.topology import QUEUES_SQL, RECOVERING, Member, Topology
+from steps.core.advice import manual
+from steps.core.caveats import add_caveat
 from steps.core.errors import Temporary
 from steps.core.log import log
 from steps.core.rate_limit import RateLimiter
@@ -101,6 +104,10 @@ def back_up(job: BackupJob) -> tuple[Manifest, float]:
             used=budget.readers,
             meaning=f"memory={job.memory} MiB is not enough for more connections",
         )
+        limit = math.ceil(memory_for(job.parallel) / USABLE_SHARE)
+        action = f"Omit memory, and let the pod's memory limit (resources.copying) be at least {limit}Mi."
+        reason = f"With {job.memory} MiB of memory, the backup uses {budget.readers} of {job.parallel} connections."
+        add_caveat(manual(action, reason), action)
     job.bucket.part_bytes = budget.part_bytes
     if topology.primary is None or not topology.primary.address:
         raise Temporary(f"{topology.cluster} has no primary: {topology.summary()}. Run check-cluster.")

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 import click
 
 from steps.backups.dump_format.manifest import PHYSICAL
-from steps.backups.dumping.memory import MEMORY_MIB
 from steps.backups.dumping.snapshot import LOCK_TIMEOUT_SECONDS
 from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
 from steps.core.declare import TargetOptions, option_field
@@ -53,10 +52,11 @@ class BackupOptions(TargetOptions):
         help="Seconds to wait for running statements that change tables or accounts before the backup fails. "
         "Queries and writes are not blocked during this wait.",
     )
-    memory: int = option_field(
+    memory: int | None = option_field(
         type=click.IntRange(min=144),
-        default=MEMORY_MIB,
-        help="Memory for the step, in MiB. With less memory, it uses fewer connections and smaller upload parts.",
+        default=None,
+        help="Memory for the step, in MiB. With less memory, it uses fewer connections and smaller upload parts. If "
+        "empty, it is 256 plus 35 for each connection beyond four, within the memory limit of the pod.",
     )
     allow_diverged: bool = option_field(
         type=click.BOOL,

@@ -44,6 +44,7 @@ from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.options import BackupOptions
 from steps.runbooks.backup.physical import require_key
+from steps.runbooks.backup.resources import default_memory
 
 REJOIN_SECONDS = 1800
 """Time that a physical backup waits for a member after it has released the donor for that member's clone."""
@@ -123,7 +124,7 @@ def backup(options: BackupOptions) -> BackupOutputs:
             server=options.server or "",
             rate_limit=options.rate_limit,
             lock_timeout=options.lock_timeout,
-            memory=options.memory,
+            memory=options.memory or default_memory(kube, options.parallel),
             cluster_spec=cluster_spec,
             physical=options.method == PHYSICAL,
             diverged=diverged,
