@@ -111,14 +111,22 @@ class DeferredIndexes:
             return SplitDefinition(sql)
         return split_definition(sql, self._referenced.get((table.meta.schema, table.meta.table), ()))
 
+    def lacks_room(self, table: TablePlan) -> bool:
+        """Return whether a table must be loaded with its indexes, because the members may be unable to sort them."""
+        is_large = table.data_bytes > MAX_BYTES and bool(self.of(table).keys)
+        return is_large and self._sort_bytes(table) > self._sort_room()
+
+    def _sort_bytes(self, table: TablePlan) -> int:
+        rows = table.rows or table.data_bytes // 8
+        return sort_bytes(create_table(table.ddl) or "", self.of(table).keys.values(), rows, table.data_bytes)
+
     def without(self, table: TablePlan) -> list[Statement]:
         """Return the statements of a table's DDL file, with the deferred parts removed from CREATE TABLE."""
         original, parts = create_table(table.ddl) or "", self.of(table)
-        if parts.keys and table.data_bytes > MAX_BYTES:
-            needed = sort_bytes(original, parts.keys.values(), table.rows or table.data_bytes // 8, table.data_bytes)
-            if needed > self._sort_room():
-                log("indexes-not-deferred", table=table.name, sort_bytes=needed, room_bytes=self._sort_room())
-                return list(statements(table.ddl))
+        if self.lacks_room(table):
+            needed = self._sort_bytes(table)
+            log("indexes-not-deferred", table=table.name, sort_bytes=needed, room_bytes=self._sort_room())
+            return list(statements(table.ddl))
         return [replace(each, sql=parts.create) if each.sql == original else each for each in statements(table.ddl)]
 
 

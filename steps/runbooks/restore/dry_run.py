@@ -31,6 +31,7 @@ from steps.core.log import log
 from steps.core.text import counted, join_names
 from steps.orchestration.frame.change import Plan
 from steps.runbooks.restore.choice import BackupChoice
+from steps.runbooks.restore.space import check_space
 
 Objects = set[tuple[str, str]]
 """The kind and the quoted, qualified name of each object."""
@@ -43,6 +44,7 @@ def plan_restore(choice: BackupChoice[Any], target: Target | None) -> Plan[None]
         Refused: The real run would be refused.
     """
     options, recovery = choice.options, choice.recovery
+    warnings: list[str] = []
     if recovery and target and not recovery.backup.physical:
         with target.session() as connection:
             state = read_recovery(connection)
@@ -69,6 +71,8 @@ def plan_restore(choice: BackupChoice[Any], target: Target | None) -> Plan[None]
             accept_missing=options.accept_missing,
             workflow=choice.workflow,
         )
+        # A run that is not read-only makes this check when it starts to load.
+        warnings = check_space(choice, target) if target and choice.is_read_only else []
     actions, scope = list(data.actions), list(data.scope or ())
     if choice.asks:
         actions.insert(0, f"Restore {name} into {choice.cluster}.")
@@ -81,7 +85,7 @@ def plan_restore(choice: BackupChoice[Any], target: Target | None) -> Plan[None]
         scope.append(f"replay the binlog archive {recovery.archive.history.name}")
     return Plan(
         actions=actions,
-        warnings=plain_data_warnings(name, recovery, is_encrypted=is_encrypted),
+        warnings=[*plain_data_warnings(name, recovery, is_encrypted=is_encrypted), *warnings],
         scope=scope,
         may_grow="the number of replayed transactions" if recovery else data.may_grow,
         details=_estimate(choice, name) if choice.is_read_only else [],

@@ -46,6 +46,7 @@ from steps.runbooks.restore.deployment import new_copy, plain_cluster, resumed_c
 from steps.runbooks.restore.dry_run import plan_restore
 from steps.runbooks.restore.options import BackupSelection
 from steps.runbooks.restore.request import reserve_backup
+from steps.runbooks.restore.space import storage_warning
 
 
 @dataclass(frozen=True)
@@ -184,6 +185,8 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
         # This call raises Refused if a profile's settings conflict with the backup.
         new_cluster_settings(plan, "", replay=bool(recovery), copied=resource.mycnf)
         unapplied = report_unapplied(cluster, plan.settings, given, resource.mycnf)
+        if warning := storage_warning(plan, resource):
+            log("warning-given", message=warning)
     log(
         "backup-found",
         backup=found.name,

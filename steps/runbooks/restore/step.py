@@ -59,6 +59,7 @@ from steps.runbooks.restore.clone_backup import finish_clone
 from steps.runbooks.restore.dry_run import plan_restore
 from steps.runbooks.restore.next_steps import conclude
 from steps.runbooks.restore.options import BackupSelection
+from steps.runbooks.restore.space import check_space
 
 RESTRICTIVE = {"partial_revokes": "ON", "automatic_sp_privileges": "OFF"}
 """The values of server variables that restrict account privileges.
@@ -178,6 +179,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         if self.options.like and servers == DEFAULT_REQUEST.servers:
             servers = planned_servers(self.kube.cluster(self.cluster)) or servers
         is_alone = self._alone_check() if servers > 1 else never_alone
+        self._check_space()
         if self.cloned and self.resource:
             outputs = self._replay(partial(finish_clone, cluster=self.resource), never_alone)
         elif self.recovery:
@@ -199,6 +201,12 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         if self.create:
             update_guard_events(self.kube, self.cluster)
         return conclude(self.kube, self.cluster, self.primary(), outputs, is_new=self.create)
+
+    def _check_space(self) -> None:
+        is_scratch = self.resource is not None and SCRATCH_LABEL in self.resource.labels
+        if not (self.cloned or is_scratch):  # A verification has its own advice for a full scratch cluster.
+            for warning in check_space(self, self.primary()):
+                log("warning-given", message=warning)
 
     def _alone_check(self) -> IsAlone:
         """The new cluster's own backups are in the installation's bucket, which may be the one that was lost."""
@@ -228,7 +236,9 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         )
         # Protect a Tiphys backup from pruning with a lease. Other tools' dumps are never pruned and need none.
         with self.lease(self.bucket, found.name, self.workflow) if found.ours else nullcontext():
-            outputs = on_primary(self.kube, self.cluster, work, is_alone, foreign=not found.ours)
+            outputs = on_primary(
+                self.kube, self.cluster, lambda target: work(target, plan=self.dump), is_alone, foreign=not found.ours
+            )
         return replace(outputs, left_out=found.left_out)
 
     def _load_and_replay(self, plan: RecoveryPlan, is_alone: IsAlone) -> RestoreOutputs:
