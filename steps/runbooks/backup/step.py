@@ -44,7 +44,7 @@ from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.options import BackupOptions
 from steps.runbooks.backup.physical import require_key
-from steps.runbooks.backup.resources import default_memory
+from steps.runbooks.backup.resources import default_memory, warn_of_redo
 
 REJOIN_SECONDS = 1800
 """Time that a physical backup waits for a member after it has released the donor for that member's clone."""
@@ -95,6 +95,8 @@ def backup(options: BackupOptions) -> BackupOutputs:
     started = time.time()
     snapshot = ClusterSnapshot(resource, kube.servers(cluster), [], topology)
     topology, diverged = _readable_members(snapshot, credentials, options)
+    if options.method == PHYSICAL:
+        warn_of_redo(resource, topology, credentials)
     bucket = Bucket.from_environment(connections=options.parallel + 4)
     try:
         if options.method == "operator":
