@@ -573,7 +573,7 @@ spec:
             {name='server',kind='text',may_be_empty=true,default='',text=t[2]},
             {name='rate-limit',kind='number',least=0,default='0',spelling='number'},
             {name='lock-timeout',kind='integer',least=0,most=3600,default='30',spelling='number'},
-            {name='memory',kind='integer',least=144,default='256',spelling='number'},
+            {name='memory',kind='integer',may_be_empty=true,least=144,default='',spelling='number'},
             {name='fail-on',kind='enum',allowed={'critical','warning','never'},default='critical',spelling='choice'},
             {name='print-json',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
             {name='servers',kind='integer',may_be_empty=true,least=1,most=9,default='',spelling='number'},

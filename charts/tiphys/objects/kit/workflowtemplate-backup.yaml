@@ -50,8 +50,8 @@ spec:
         description: Seconds to wait for running statements that change tables or accounts before the backup fails. Queries and writes are not blocked during this wait.
         value: "30"
       - name: memory
-        description: Memory for the step, in MiB. With less memory, it uses fewer connections and smaller upload parts.
-        value: "256"
+        description: Memory for the step, in MiB. With less memory, it uses fewer connections and smaller upload parts. If empty, it is 256 plus 35 for each connection beyond four, within the memory limit of the pod.
+        value: ''
       - name: allow-diverged
         description: Back up the member in `server`, a pod name or `primary`, even if it has diverged or left the group. Such a backup lacks data that only the other members have, and `latest` skips it.
         enum:
@@ -733,7 +733,7 @@ spec:
           - name: lock-timeout
             value: "30"
           - name: memory
-            value: "256"
+            value: ''
           - name: allow-diverged
             value: "false"
           - name: exact-json

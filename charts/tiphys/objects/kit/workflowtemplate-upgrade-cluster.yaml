@@ -1358,7 +1358,7 @@ spec:
                 - name: lock-timeout
                   value: "30"
                 - name: memory
-                  value: "256"
+                  value: ''
                 - name: allow-diverged
                   value: "false"
                 - name: exact-json
