@@ -30,7 +30,8 @@ class Controllers:
     """The controllers that were found for one dependency.
 
     Attributes:
-        workloads: Pairs of workload and controller container. Those with ready pods come first.
+        workloads: Pairs of workload and controller container. Those that watch our namespace come first, and among
+            them those with ready pods.
         namespaces: Namespaces that were searched. Empty if all namespaces were searched.
     """
 
@@ -48,7 +49,14 @@ def find_controllers(kube: Kube, part: Upstream) -> Controllers:
     if kube.where.platform is not None:
         return Controllers()
     listed, namespaces = _workloads(kube, part)
-    return Controllers(sorted(_controllers(part, listed), key=lambda pair: -_ready(pair[0])), namespaces)
+
+    def rank(pair: tuple[Object, Object]) -> tuple[bool, int]:
+        workload, container = pair
+        watched = watched_namespaces(container, workload["metadata"]["namespace"])
+        ignores_us = bool(watched) and kube.namespace not in watched
+        return ignores_us, -_ready(workload)
+
+    return Controllers(sorted(_controllers(part, listed), key=rank), namespaces)
 
 
 def check(kube: Kube, part: Upstream, found: Controllers) -> Finding:
@@ -166,6 +174,11 @@ def _ready(workload: Object) -> int:
 
 def watched_namespaces(container: Object, own: str) -> set[str]:
     """Return the namespaces that a controller watches, or an empty set if it watches all of them."""
+    variables = {each["name"]: each.get("value") or "" for each in container.get("env") or []}
+    listed = variables.get("OPERATOR_NAMESPACES", "")  # See watched_namespaces.py of the MySQL operator.
+    # The kubelet expands a reference to another variable, so its value is unknown here.
+    if listed and "$(" not in listed:
+        return {name.strip() for name in listed.split(",")} - {""}
     arguments = [*(container.get("command") or []), *(container.get("args") or [])]
     for index, argument in enumerate(arguments):
         option, _, value = argument.partition("=")

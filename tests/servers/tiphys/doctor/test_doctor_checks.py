@@ -77,6 +77,22 @@ def test_controller_is_checked_for_readiness_version_and_namespace(kube: Kube) -
 
 
 @pytest.mark.usefixtures("no_controllers")
+def test_operator_that_watches_the_namespace_is_checked(kube: Kube) -> None:
+    def add_operator(name: str, namespaces: str, ready: int) -> Finding:
+        operator = deployment(name, "example.com/mysql/community-operator:9.3.0-2.2.4", ready)
+        variable = {"name": "OPERATOR_NAMESPACES", "value": namespaces}
+        operator["spec"]["template"]["spec"]["containers"][0]["env"] = [variable]
+        put(kube, operator)
+        return check_controller(kube, upstream.MYSQL)
+
+    found = add_operator("first", "billing,shop", ready=1)
+    assert found.level == "error" and "watches only namespace billing, shop, not tiphys" in found.text
+    found = add_operator("second", "orders, tiphys", ready=0)
+    assert found.level == "error" and "none of its pods is ready" in found.text
+    assert add_operator("second", "orders, tiphys", ready=1).level == "ok"
+
+
+@pytest.mark.usefixtures("no_controllers")
 def test_argo_events_without_dead_letters_is_too_old(kube: Kube) -> None:
     def check(version: str) -> Finding:
         put(kube, deployment("controller-manager", f"quay.io/argoproj/argo-events:{version}", 1, None, "controller"))

@@ -155,6 +155,21 @@ def test_watched_namespaces_are_read_from_controller_arguments() -> None:
     assert check_controllers.watched_namespaces({"command": ["workflow-controller"]}, "argo") == set()
 
 
+@pytest.mark.parametrize(
+    ("source", "watched"),
+    [
+        ({"value": "a, b,"}, {"a", "b"}),
+        ({"value": ""}, set()),
+        ({"value": " , "}, set()),
+        ({"value": "$(POD_NAMESPACE)"}, set()),
+        ({"valueFrom": {"configMapKeyRef": {"name": "operator", "key": "namespaces"}}}, set()),
+    ],
+)
+def test_watched_namespaces_are_read_from_the_operators_variable(source: dict[str, object], watched: set[str]) -> None:
+    container = {"env": [{"name": "OPERATOR_NAMESPACES", **source}]}
+    assert check_controllers.watched_namespaces(container, "mysql-operator") == watched
+
+
 def test_controller_is_recognized_by_its_image_and_arguments() -> None:
     def container(image: str, *args: str) -> Object:
         return {"image": image, "args": list(args)}
