@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from steps.core.registry import COMMANDS, find_step
-from steps.core.termination import skip_collection_at_exit
+from steps.core.termination import exiting_despite_threads, skip_collection_at_exit
 
 if TYPE_CHECKING:
     from steps.core.parameters import Parameter
@@ -19,7 +19,8 @@ class LazyGroup(click.Group):
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         """Run the group as the process's main program."""
         skip_collection_at_exit()
-        return super().__call__(*args, **kwargs)
+        with exiting_despite_threads():
+            return super().__call__(*args, **kwargs)
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return sorted(COMMANDS)

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import atexit
 import gc
+import os
 import signal
 import sys
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from steps.core.errors import Refused, VerdictAborted
+
+_abandoned = threading.Event()
 
 
 def stop_on_sigterm() -> Callable[[], str]:
@@ -40,6 +44,22 @@ def skip_collection_at_exit() -> None:
     closed explicitly.
     """
     atexit.register(gc.freeze)
+
+
+def abandon_threads() -> None:
+    """Let the `step` program exit although a thread hangs. Python would wait for every thread of a pool."""
+    _abandoned.set()
+
+
+@contextmanager
+def exiting_despite_threads() -> Iterator[None]:
+    """Surround a program, to end it immediately if it exits after `abandon_threads`."""
+    try:
+        yield
+    except SystemExit as ending:
+        if _abandoned.is_set():
+            os._exit(int(ending.code or 0))
+        raise
 
 
 def abort_if_stopped(stop_reason: Callable[[], str]) -> None:

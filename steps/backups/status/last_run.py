@@ -6,7 +6,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.failures import describe, failures_of, next_of
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import FAILED, OVER, nodes_of, phase_of
+from steps.clients.kube.workflows import FAILED, OVER, arguments_of, nodes_of, phase_of
 from steps.cluster.health.finding import WARNING, Finding, unknown
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BACKUPS_LABEL
@@ -21,18 +21,21 @@ _NOT_TRIED = (BadParameters.exit_code, Refused.exit_code)
 """A refused request, like a stopped run, says nothing about the cluster."""
 
 
-def check_last_backup(kube: Kube, cluster: Cluster) -> list[Finding]:
+def last_backup_runs(kube: Kube) -> dict[str, Object]:
+    """Return the backup run of each cluster that has ended last, without having been stopped."""
+    ended = [run for run in kube.all("workflows", _RUNS) if phase_of(run) in OVER and not run["spec"].get("shutdown")]
+    ended.sort(key=lambda run: str(lookup(run, "status", "finishedAt") or ""), reverse=True)
+    return {arguments_of(run).get("cluster", ""): run for run in reversed(ended)}
+
+
+def check_last_backup(kube: Kube, cluster: Cluster, last_runs: dict[str, Object] | None = None) -> list[Finding]:
     """Return a warning if the latest backup run of a cluster with scheduled backups has failed."""
     if cluster.labels.get(BACKUPS_LABEL) != "on":
         return []
     try:
-        runs = kube.all("workflows", _RUNS)
+        last = (last_backup_runs(kube) if last_runs is None else last_runs).get(cluster.name)
     except Forbidden as error:
         return [unknown(_CHECK, str(error), "apply the Tiphys roles again")]
-    argument = {"name": "cluster", "value": cluster.name}
-    own = [run for run in runs if argument in (lookup(run, "spec", "arguments", "parameters") or [])]
-    ended = [run for run in own if phase_of(run) in OVER and not run["spec"].get("shutdown")]
-    last = max(ended, key=lambda run: str(lookup(run, "status", "finishedAt") or ""), default=None)
     if last is None or phase_of(last) not in FAILED:
         return []
     if not (cause := _cause(last)):

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
+import threading
+from collections.abc import Callable, Collection, Mapping
+from functools import partial
+from typing import Any, TypeVar
 
 from steps.clients.kube.api import STANDARD_RESOURCES, KubeApi, Object, open_connection
+from steps.clients.kube.connection import Connection
 from steps.cluster.model.resource import API_VERSION, Cluster
+from steps.core import polling
 from steps.core.errors import BadParameters
 
 CLUSTERS, BACKUPS = "innodbclusters", "mysqlbackups"
@@ -20,6 +24,8 @@ NO_REPLICA = "mysql.oracle.com/instance-type!=read-replica"
 Operator 9.1.0-2.2.2 labels members as `group-member` (cluster_objects.py), but older operators do not set the label.
 The selector therefore uses `!=`, which also matches pods without the label.
 """
+_CACHE_SECONDS = 30.0
+_Answer = TypeVar("_Answer")
 
 
 class Kube(KubeApi):
@@ -59,6 +65,43 @@ class Kube(KubeApi):
     def routers(self, cluster: str) -> list[Object]:
         """Return the pods of a cluster's Routers, sorted by name."""
         return self.all("pods", f"{CLUSTER_LABEL}={cluster},component=mysqlrouter")
+
+    def caching(self, only: Collection[tuple[str, ...]] | None = None) -> Kube:
+        """Return a client that reuses each object or list for 30 seconds. Its callers must not change them.
+
+        Args:
+            only: The reads to reuse, each as all arguments of `get` or `all`. The default is all reads.
+        """
+        kube = _CachingKube(self._connection, self.namespace)
+        kube.only = only
+        return kube
+
+
+class _CachingKube(Kube):
+    only: Collection[tuple[str, ...]] | None = None
+
+    def __init__(self, connection: Connection, namespace: str) -> None:
+        super().__init__(connection, namespace)
+        self._answers: dict[tuple[str, ...], tuple[float, Any]] = {}
+        self._lock = threading.Lock()
+
+    def get(self, resource: str, name: str) -> Object:
+        return self._reuse((resource, name), partial(super().get, resource, name))
+
+    def all(self, resource: str, labels: str = "", fields: str = "") -> list[Object]:
+        return self._reuse((resource, labels, fields), partial(super().all, resource, labels, fields))
+
+    def _reuse(self, key: tuple[str, ...], read: Callable[[], _Answer]) -> _Answer:
+        if self.only is not None and key not in self.only:
+            return read()
+        with self._lock:
+            if key in self._answers and polling.now() > self._answers[key][0]:
+                del self._answers[key]  # Free a long list before its successor is read.
+            if key not in self._answers:
+                fresh = read()
+                self._answers[key] = (polling.now() + _CACHE_SECONDS, fresh)
+            answer: _Answer = self._answers[key][1]
+            return answer
 
 
 def connect(namespace: str) -> Kube:

@@ -14,6 +14,7 @@ from steps.backups.status.last_run import check_last_backup
 from steps.backups.status.max_age import read_backup_limit
 from steps.backups.status.recovery_time import estimate_to_present, max_rto_of
 from steps.backups.status.volume import check_backup_volume
+from steps.clients.kube.api import Object
 from steps.cluster.health.accounts import check_accounts
 from steps.cluster.health.application_logins import check_logins
 from steps.cluster.health.certificates import check_certificates
@@ -72,11 +73,19 @@ class CheckedCluster:
         return [finding for finding in self.findings if finding.severity in severities]
 
 
-def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout: float = 5.0) -> Inspection:
+def inspect_cluster(
+    kube: Kube,
+    cluster: str,
+    backups: Catalog | str,
+    last_runs: dict[str, Object] | None = None,
+    *,
+    timeout: float = 5.0,
+) -> Inspection:
     """Collect all data that check-cluster evaluates, without changing anything.
 
     Args:
         backups: The backup catalog, or the reason why it is unavailable.
+        last_runs: The result of `last_backup_runs`, if the caller has read it.
         timeout: Timeout for each connection and query, in seconds.
 
     Raises:
@@ -121,7 +130,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         ],
         backup_volume=[
             *check_backup_volume(cluster, latest[0].standalone_size if latest else 0),
-            *check_last_backup(kube, resource),
+            *check_last_backup(kube, resource, last_runs),
         ],
         move=check_move(snapshot, credentials, timeout),
         join_guard=check_join_guard(resource, snapshot.topology, credentials, timeout),
@@ -143,8 +152,15 @@ def _check_claims(kube: Kube, cluster: Cluster) -> list[Finding]:
         return [unknown("claim sizes", str(error), "kubectl get pvc", needs_namespace=True)]
 
 
-def examine(kube: Kube, cluster: str, backups: Catalog | str, *, timeout: float = 5.0) -> CheckedCluster:
+def examine(
+    kube: Kube,
+    cluster: str,
+    backups: Catalog | str,
+    last_runs: dict[str, Object] | None = None,
+    *,
+    timeout: float = 5.0,
+) -> CheckedCluster:
     """Inspect a cluster and run all checks on the result."""
-    inspection = inspect_cluster(kube, cluster, backups, timeout=timeout)
+    inspection = inspect_cluster(kube, cluster, backups, last_runs, timeout=timeout)
     findings = [finding.in_namespace(kube.namespace) for finding in judge_all(inspection)]
     return CheckedCluster(inspection, findings, kube.namespace)

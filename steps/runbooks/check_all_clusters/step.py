@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from steps.backups.mirror.checks import check_mirrors
-from steps.backups.status.backups import BackupStatus, backup_status, read_backups
+from steps.backups.status.backups import backup_status, read_backups
+from steps.backups.status.last_run import last_backup_runs
 from steps.backups.status.max_age import read_backup_limit
-from steps.clients.kube.workflows import is_over
+from steps.clients.kube.workflows import NOT_COMPLETED, is_over
 from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster.health.declared import judge_missing
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
@@ -20,12 +24,14 @@ from steps.cluster.model.policy.declared import Declarations, read_declarations
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.old_volumes import clusters_with_claims
 from steps.cluster.state.facts.values import Note
-from steps.core import polling
+from steps.core import advice, polling
 from steps.core.declare import option, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
+from steps.core.outputs import write_outputs
 from steps.core.parameters import NAMESPACE_NAME
 from steps.core.runbook import effect_of, lock_owner
+from steps.core.submission import submit
 from steps.orchestration.auto_repair.start import start_after_check
 from steps.orchestration.diagnosis.deleted import deleted_cluster, lost_cluster
 from steps.orchestration.incidents.new_primary import notice_new_primary
@@ -33,7 +39,16 @@ from steps.orchestration.inspection import triggers
 from steps.orchestration.inspection.examine import CheckedCluster, examine
 from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, log_finding, log_findings, write_reports
 from steps.orchestration.schedules.mirrors import with_mirror
+from steps.runbooks.check_all_clusters.concurrent_checks import Result, check_concurrently
 from steps.runbooks.check_all_clusters.report_retention import prune_reports
+
+_MAX_SECONDS = 480.0
+"""Time after which the step stops waiting for clusters. The template allows ten minutes, including the pod's start."""
+_SHARED_LISTS = (
+    ("workflows", NOT_COMPLETED, ""),
+    *((resource, "", "") for resource in ("pods", "cronworkflows", "persistentvolumeclaims", "poddisruptionbudgets")),
+)
+"""The lists of the whole namespace that the check of each cluster needs."""
 
 
 @step("check-all-clusters")
@@ -48,6 +63,7 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     that the setting report-retention-days has expired.
     """
     started = polling.now()
+    deadline = time.monotonic() + _MAX_SECONDS
     kube = client.connect(namespace)
     listed_at = int(time.time())
     declarations, existing = read_declarations(kube), kube.clusters()
@@ -68,28 +84,53 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     missing += prune_reports(kube)
     for name, finding in missing:
         log_finding(name, finding)
-    checked, refusals, errors, unchecked = [], list[str](), list[StepError](), dict[str, BackupStatus]()
-    for name, resource in by_name.items():
-        try:
-            with short_time_limits():
-                examined = examine(kube, name, backups)
-            checked.append(log_findings(allow_for_planned_restart(examined)))
-            notice_new_primary(kube, checked[-1].inspection.facts.topology)
-            start_after_check(kube, resource, checked[-1])
-        except StepError as error:  # An error such as a missing Secret must not prevent checking the other clusters.
-            log("warning-given", message=f"{name} was not checked: {error}")
-            unchecked[name] = backup_status(resource, backups, read_backup_limit(kube))
-            if isinstance(error, Refused):
-                refusals.append(str(error))
-            else:
-                errors.append(error)
-    outputs = write_reports(checked, NEVER if errors else CRITICAL, False, missing, unchecked, listed_at, started)
+    shared = kube.caching(_SHARED_LISTS)
+    backup_limit = read_backup_limit(kube)
+    last_runs = None
+    with suppress(StepError):  # The check of each cluster then tries again, and reports the error.
+        last_runs = last_backup_runs(kube)
+
+    def check(cluster: Cluster) -> CheckedCluster:
+        checked = log_findings(allow_for_planned_restart(examine(shared, cluster.name, backups, last_runs)))
+        # These can start runs, so they must not use the shared lists, which are not current.
+        notice_new_primary(kube, checked.inspection.facts.topology)
+        start_after_check(kube, cluster, checked)
+        return checked
+
+    def report(results: Mapping[str, Result], fail_on: str) -> CheckClusterOutputs:
+        checked = [each for each in results.values() if isinstance(each, CheckedCluster)]
+        failed = _failures(results)
+        findings = [*missing, *((name, _not_checked(name, error)) for name, error in failed.items())]
+        unchecked = {name: backup_status(by_name[name], backups, backup_limit) for name in failed}
+        return write_reports(checked, fail_on, False, findings, unchecked, listed_at, started)
+
+    def store(results: Mapping[str, Result]) -> None:
+        write_outputs(report(results, NEVER))
+        advice.take_offered()  # Only the final report gives advice.
+
+    checks = {name: partial(check, resource) for name, resource in by_name.items()}
+    with short_time_limits():
+        results = check_concurrently(checks, deadline, store)
+    failures = _failures(results)
+    for name, error in failures.items():
+        log("warning-given", message=f"{name} was not checked: {error}")
+    errors = [error for error in failures.values() if not isinstance(error, Refused)]
+    outputs = report(results, NEVER if errors else CRITICAL)
     if errors:
         errors[0].outputs = outputs
         raise errors[0]
-    if refusals:
-        raise Refused(" ".join(refusals), outputs)
+    if failures:
+        raise Refused(" ".join(map(str, failures.values())), outputs)
     return outputs
+
+
+def _failures(results: Mapping[str, Result]) -> dict[str, StepError]:
+    return {name: result for name, result in results.items() if isinstance(result, StepError)}
+
+
+def _not_checked(cluster: str, error: StepError) -> Finding:
+    again = submit("check-cluster", f"{cluster} was not checked.", cluster=cluster)
+    return Finding("not checked", WARNING, str(error), "the cluster may have problems", advice=[again])
 
 
 @short_time_limits()
