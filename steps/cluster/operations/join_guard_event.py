@@ -11,6 +11,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.model.policy.declared import may_be_on, with_declared
+from steps.cluster.model.policy.own_keys import effective_labels
 from steps.cluster.operations.local_changes import READ_ONLY_SECONDS, accepting_local_changes
 from steps.cluster.state.join_guard import (
     BACKUP_LOCK_SQL,
@@ -38,7 +39,8 @@ def reconcile_guard_events(kube: Kube, cluster: str, *, remove: bool = False) ->
     """
     try:
         resource = kube.cluster(cluster)
-        is_on = with_declared(kube, resource).labels.get(JOIN_GUARD) == "on" and not remove
+        label = effective_labels(resource).get(JOIN_GUARD) or with_declared(kube, resource).labels.get(JOIN_GUARD)
+        is_on = label == "on" and not remove
         is_undecided = not (is_on or remove) and may_be_on(kube, resource, JOIN_GUARD)
         if is_undecided or SCRATCH_LABEL in resource.labels:
             return []

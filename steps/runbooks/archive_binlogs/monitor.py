@@ -32,6 +32,7 @@ class Monitor:
     Attributes:
         online: The members that can be followed.
         whole: Whether `online` contains every server of the cluster.
+        is_steady: Whether the last refresh found every server ONLINE, in the same view as the refresh before it.
         lagging: Pods that lack transactions that the primary had at the previous refresh.
         problem: The reason why no member can be followed.
         needs_setup: Whether the servers reject the account or now belong to another group.
@@ -43,6 +44,7 @@ class Monitor:
         self._committed = GtidSet()
         self.online: list[MemberLog] = []
         self.whole = self.needs_setup = False
+        self.is_steady = False
         self.lagging: set[str] = set()
         self.problem = ""
 
@@ -50,6 +52,8 @@ class Monitor:
         """Query the group once and update the attributes."""
         addresses = self._addresses()
         asked_at = datetime.now(UTC)
+        previous_view = group_view(self.online)
+        self.is_steady = False
         try:
             logs = [log for log in read_logs(addresses, self._credentials) if log.online]
         except StepError as error:
@@ -57,6 +61,7 @@ class Monitor:
             return
         online = [log for log in logs if log.group == self._group]
         self.online, self.whole, self.needs_setup = online, len(online) == len(addresses), bool(logs and not online)
+        self.is_steady = self.whole and bool(previous_view) and group_view(online) == previous_view
         self.problem = "" if online else "no member is ONLINE; run check-cluster"
         self.lagging = {log.pod for log in online if not log.executed.contains(self._committed)}
         if primaries := [log for log in online if log.primary]:

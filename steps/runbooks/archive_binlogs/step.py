@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import time
 from collections.abc import Callable
@@ -38,6 +39,8 @@ from steps.runbooks.archive_binlogs.monitor import Monitor
 
 SETUP_RETRY_SECONDS = 2.0
 ROTATION_CHECK_SECONDS = 10.0
+_STEADY_SECONDS = 15.0
+"""Interval between two reads of the cluster and its pods while the members show that the group is unchanged."""
 
 USER = ARCHIVER
 
@@ -102,9 +105,12 @@ class _ClusterWatch:
         self._kube, self.resource, self._terminated = kube, resource, terminated
         self._addresses: dict[str, str] = {}
         self._reason = ""
+        self._read_at = -math.inf
         self.is_created = False
 
-    def addresses(self) -> dict[str, str]:
+    def addresses(self, is_steady: bool = False) -> dict[str, str]:
+        if is_steady and now() - self._read_at < _STEADY_SECONDS:
+            return self._addresses
         name, uid = self.resource.name, self.resource.uid
         with suppress(Temporary):
             addresses = server_addresses(self._kube.servers(name))
@@ -118,6 +124,7 @@ class _ClusterWatch:
                 # Include pods that are being replaced, because they may have transactions that other members purged.
                 expected = (f"{name}-{number}" for number in range(current.server_count))
                 self._addresses = dict.fromkeys(expected, "") | addresses
+                self._read_at = now()
         return self._addresses
 
     def reason_to_end(self) -> str:
@@ -135,9 +142,9 @@ class _RootWatch:
         self._kube, self._watch, self.credentials = kube, watch, credentials
         self._checked_at = now()
 
-    def addresses(self) -> dict[str, str]:
+    def addresses(self, is_steady: bool) -> dict[str, str]:
         """Return the servers' addresses, and check the Secret if that is due. The monitor's thread calls this."""
-        addresses = self._watch.addresses()
+        addresses = self._watch.addresses(is_steady)
         if now() - self._checked_at >= ROTATION_CHECK_SECONDS:
             self._checked_at = now()
             # Keep archiving with the old account if the Secret is unreadable, or was changed before MySQL.
@@ -177,7 +184,7 @@ def _archive(kube: Kube, bucket: Bucket, watch: _ClusterWatch, keyring: Keyring 
     history = history_of(watch.resource, member.group, administrator.user)
     archive = open_history(bucket, history, logs, restored, administrator)
     root = _RootWatch(kube, watch, administrator)
-    monitor = Monitor(root.addresses, account, member.group)
+    monitor: Monitor = Monitor(lambda: root.addresses(monitor.is_steady), account, member.group)
     archiver = Archiver(archive, monitor, account, keyring, max_lag)
     try:
         archiver.run(lambda: watch.reason_to_end() or monitor.needs_setup or root.credentials != administrator)

@@ -24,7 +24,7 @@ from steps.core.termination import stop_on_sigterm
 
 LABEL_SECONDS = 5.0
 _EVENT_SECONDS = 30.0
-"""Interval between two checks of the members' events, once all members have one."""
+"""Interval between two checks of the label and the members' events, once all members have one."""
 _REMOVE_SECONDS = 60.0
 
 
@@ -51,18 +51,23 @@ def guard_joins(namespace: str, cluster: str, remove: bool = False) -> GuardJoin
 def _guard(kube: Kube, cluster: str, terminated: Callable[[], str]) -> GuardJoinsOutputs:
     ended = GuardJoinsOutputs(f"no cluster {cluster} has the label {JOIN_GUARD}=on")
     next_check, reported = now(), list[str]()
+    uid = ""
     for _ in poll(math.inf, LABEL_SECONDS):
         if terminated():
             break
+        if now() < next_check:
+            continue
         with suppress(Temporary):
-            resource = kube.find_cluster(cluster)
-            if resource is None or resource.is_being_deleted:
+            reads = kube.caching()
+            resource = reads.find_cluster(cluster)
+            # A restore may have created another cluster of this name since the last check.
+            if resource is None or resource.is_being_deleted or uid not in ("", resource.uid):
                 return ended
-            is_on = may_be_on(kube, resource, JOIN_GUARD)
-            is_changing = read_annotation(resource) is not None  # That run may change the same server variables.
-            if is_changing or (is_on and now() < next_check):
+            uid = resource.uid
+            if read_annotation(resource) is not None:  # That run may change the same server variables.
                 continue
-            problems = reconcile_guard_events(kube, cluster)
+            is_on = may_be_on(reads, resource, JOIN_GUARD)
+            problems = reconcile_guard_events(reads, cluster)
             if not problems and not is_on:
                 return ended
             if not problems:
