@@ -20,4 +20,5 @@ def build() -> CronWorkflow:
         title="Check all clusters",
         description="Checks every cluster and fails on critical findings.",
         starting_deadline_seconds=600,
+        pod_gc=None,  # Without a bucket, only the log has all warnings of a successful check.
     )

@@ -37,6 +37,7 @@ def build() -> CronWorkflow:
         active_deadline_seconds=300,
         successful_jobs_history_limit=1,
         failed_jobs_history_limit=1,
+        pod_gc=None,  # The findings about archives and mirrors refer to the log of the last run.
         ttl_strategy=TTLStrategy(seconds_after_completion=86400),
         annotations={"tiphys.dev/cluster-selector": f"{BINLOGS_LABEL} in (on,true,yes)|{JOIN_GUARD} in (on,true,yes)"},
     )

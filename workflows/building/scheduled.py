@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from hera.workflows import CronWorkflow, Parameter, WorkflowTemplate
-from hera.workflows.models import WorkflowTemplateRef
+from hera.workflows.models import PodGC, WorkflowTemplateRef
 
 from steps.core.declare import StepCommand
 from steps.core.runbook import Declaration
@@ -47,6 +47,9 @@ def cron_workflow(
 ) -> CronWorkflow:
     """Return a CronWorkflow whose runs do not overlap, unless `fields` has another `concurrency_policy`.
 
+    Argo deletes the pods of a successful run, unless `pod_gc` is None. A run that a person starts from the template
+    keeps its pods.
+
     Args:
         template: Name of the WorkflowTemplate to run.
         schedule: Cron expression, in UTC.
@@ -58,6 +61,7 @@ def cron_workflow(
         "concurrency_policy": "Forbid",
         "successful_jobs_history_limit": 3,
         "failed_jobs_history_limit": 5,
+        "pod_gc": PodGC(strategy="OnWorkflowSuccess"),
     }
     return CronWorkflow(
         name=name,

@@ -80,6 +80,15 @@ def test_the_schedule_names_no_cluster_and_never_overlaps() -> None:
     assert command("check-all-clusters").parameters == []
 
 
+def test_schedules_delete_successful_pods_unless_their_logs_are_needed() -> None:
+    policies = {name: each["spec"]["workflowSpec"].get("podGC") for name, each in manifests("CronWorkflow").items()}
+    assert policies.pop("check-all-clusters") is None
+    assert policies.pop("schedule-binlogs") is None
+    assert policies["reap"] == {"strategy": "OnWorkflowSuccess"}
+    assert all(each == policies["reap"] for each in policies.values())
+    assert not any("podGC" in each["spec"] for each in manifests("WorkflowTemplate").values())
+
+
 @pytest.mark.parametrize(
     ("name", "results"),
     [
