@@ -25,5 +25,7 @@ spec:
         - name: max-age-hours
           description: Fail if a cluster's newest good backup (for verify-backup, its newest PASS) is older than this many hours. 0 disables the check.
           value: "0"
+    podGC:
+      strategy: OnWorkflowSuccess
     workflowTemplateRef:
       name: start-for-clusters

@@ -18,5 +18,7 @@ spec:
   timezone: UTC
   workflowSpec:
     activeDeadlineSeconds: 3900
+    podGC:
+      strategy: OnWorkflowSuccess
     workflowTemplateRef:
       name: reap-once

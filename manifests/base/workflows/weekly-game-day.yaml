@@ -25,5 +25,7 @@ spec:
               name: tiphys-calendar
               key: starts-game-days
             default: "false"
+    podGC:
+      strategy: OnWorkflowSuccess
     workflowTemplateRef:
       name: start-game-days

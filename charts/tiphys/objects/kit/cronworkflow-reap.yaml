@@ -19,5 +19,7 @@ spec:
   timezone: UTC
   workflowSpec:
     activeDeadlineSeconds: 3900
+    podGC:
+      strategy: OnWorkflowSuccess
     workflowTemplateRef:
       name: reap-once

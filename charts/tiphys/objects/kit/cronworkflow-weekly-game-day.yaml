@@ -26,5 +26,7 @@ spec:
               name: tiphys-calendar
               key: starts-game-days
             default: "false"
+    podGC:
+      strategy: OnWorkflowSuccess
     workflowTemplateRef:
       name: start-game-days
