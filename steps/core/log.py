@@ -6,7 +6,6 @@ import json
 import os
 import sys
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -14,6 +13,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from steps.core import polling
 from steps.core.terminal import escape_controls, unescaped
 
 SLOWEST = 30.0
@@ -86,12 +86,12 @@ class Progress:
     def __init__(self, what: str, total: int, unit: str, interval: float = 2.0) -> None:
         self.what, self.total, self.unit, self.interval = what, max(total, 1), unit, interval
         self.done = 0
-        self._started = self._last = time.monotonic()
+        self._started = self._last = polling.now()
 
     def advance(self, amount: int) -> None:
         """Add `amount` completed units, and report progress if a report is due."""
         self.done += amount
-        now = time.monotonic()
+        now = polling.now()
         if now - self._last >= self.pause(now - self._started):
             self._last = now
             self._report(now)
@@ -102,7 +102,7 @@ class Progress:
 
     def finish(self) -> None:
         """Report that the operation is complete, even if no progress report is due."""
-        self._report(time.monotonic(), ended=True)
+        self._report(polling.now(), ended=True)
         if sys.stderr.isatty():
             print(file=sys.stderr)
             _state["bar"] = ""

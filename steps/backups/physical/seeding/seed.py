@@ -53,8 +53,9 @@ from steps.cluster.state.operator.accounts import operator_login, revoke_foreign
 from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import crash_loop, is_rejected
 from steps.core.errors import Refused, StepError, Temporary, TimedOut
-from steps.core.log import Progress, log
-from steps.core.polling import now, poll
+from steps.core.log import log
+from steps.core.polling import now
+from steps.core.progress_wait import MAX_RESTARTS, Measure, ProgressWait
 
 BACKUP_ANNOTATION = "tiphys.dev/physical-backup"
 """Annotation with the name of the physical backup from which a cluster was created."""
@@ -65,8 +66,6 @@ Until the group exists, the usual key, `rootPassword`, must contain the password
 """
 STALL_SECONDS = 1800.0
 """How long a restore may go without progress. It must cover image pulls and crash recovery after the clone."""
-MAX_RESTARTS = 5
-"""Maximum number of times that the server may restart its clone from scratch during one attempt of the step."""
 
 
 class NotStarted(StepError):
@@ -242,12 +241,11 @@ def _wait_for_group(
 
     While waiting, run the SQL that the server needs in each phase of the clone.
     """
-    bar, logged = Progress(f"clone {backup.manifest.name}", donor.total, "bytes"), ""
+    logged = ""
     errors: dict[int, str] = {}  # The error of each failed clone, by the number of clones that had started.
     failure: type[StepError] = NotStarted
-    sent_to_others = 0
     startup = StartupWatch(kube, name, NotStarted)
-    for _ in (attempts := poll(seconds, interval=0.5)):
+    for _ in (wait := ProgressWait(now() + seconds, interval=0.5, stall_seconds=seconds)):
         # Ignore a temporary S3 failure, because the cloning server reconnects to the donor and resumes by itself.
         if not isinstance(donor.failure, Temporary):
             donor.check()
@@ -262,15 +260,14 @@ def _wait_for_group(
                 "delete the cluster and its volume, and restore again."
             ) from error
         if isinstance(state, Target):
-            bar.finish()
+            wait.finish()
             return state
         _check_repeated(name, backup.manifest.name, list(errors.values()))
-        if change := donor.sent - bar.done:  # The byte count drops if the clone has restarted.
-            attempts.deadline = now() + seconds
-            bar.advance(change)
+        wait.observe(Measure(what=f"clone {backup.manifest.name}", done=donor.sent, total=donor.total))
+        if others:
+            wait.observe(Measure(what="clones of the other servers", done=others.sent))
+        if donor.sent:
             failure = TimedOut
-        if others and others.sent != sent_to_others:
-            attempts.deadline, sent_to_others = now() + seconds, others.sent
         if state != logged:
             log("condition-unmet", goal=f"{name} has cloned the backup", missing=(logged := state))
         if (restarts := len(donor.playbacks) - 1) > MAX_RESTARTS:
