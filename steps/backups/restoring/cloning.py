@@ -16,6 +16,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.policy.declared import may_be_on
 from steps.cluster.model.spec import gitops
+from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.cluster.model.unconfigured import unconfigured_servers
 from steps.cluster.operations.creation.cloned_servers import ClonedServers
 from steps.cluster.operations.creation.old_volumes import MOST_SERVERS, leftover_claims
@@ -36,7 +37,7 @@ Oracle's operator (9.1.0-2.2.2) takes over two minutes to add two clones of even
 30 s and joins them one at a time, and each server restarts after its clone.
 """
 JOIN_SECONDS = 900.0
-"""Time allowed for each new server to start and join the group, excluding the time to clone the data."""
+"""Time for each server that a restored cluster may go without progress. The operator adds one server at a time."""
 RECHECK_SECONDS = 1.0
 """Interval between checks that the cluster still has one server.
 
@@ -105,11 +106,11 @@ class LoneServer:
         return any(backup.cluster == self._cluster and backup.begin >= created for backup in finished_backups(bucket))
 
 
-def grow(kube: Kube, cluster: str, primary: Target, servers: int, load_seconds: float) -> int:
+def grow(kube: Kube, cluster: str, primary: Target, servers: int, load_seconds: float = 0) -> int:
     """Scale a restored single-server cluster to `servers`, wait for them, and return the number of ONLINE members.
 
     Raises:
-        TimedOut: The servers did not join in time. Each is allowed `load_seconds` plus `JOIN_SECONDS`.
+        TimedOut: The servers stopped making progress. `load_seconds` is accepted only for compatibility.
     """
     resource = kube.cluster(cluster)
     if resource.server_count == 1 < servers:
@@ -118,13 +119,13 @@ def grow(kube: Kube, cluster: str, primary: Target, servers: int, load_seconds: 
         patch = growth_patch(resource, servers)
         gitops.announce(kube.patch_cluster(cluster, patch), patch["spec"])
         log("cluster-changed", cluster=cluster, patch=patch)
-    joined = wait_for_members(kube, cluster, primary.credentials, load_seconds)
+    joined = wait_for_members(kube, cluster, primary.credentials)
     for pod in unconfigured_servers(joined.cluster):
         configure_server(kube, joined.topology, pod, primary.credentials)
     return joined.topology.online
 
 
-def wait_for_members(kube: Kube, cluster: str, credentials: Credentials, load_seconds: float) -> ClusterSnapshot:
+def wait_for_members(kube: Kube, cluster: str, credentials: Credentials, load_seconds: float = 0) -> ClusterSnapshot:
     """Wait until all servers and Routers of a restored cluster are ready. `grow` describes the time limit."""
     resource, cloned = kube.cluster(cluster), ClonedServers(kube, credentials)
     instances, routers = resource.server_count, resource.router_count
@@ -137,7 +138,11 @@ def wait_for_members(kube: Kube, cluster: str, credentials: Credentials, load_se
         cloned.replace_forgotten(snapshot)
         return snapshot.missing(instances, routers) or "; ".join(snapshot.pending.reasons())
 
-    deadline = polling.now() + instances * (JOIN_SECONDS + load_seconds)
+    seconds = instances * JOIN_SECONDS
+    deadline = polling.now() + seconds
+    pods = [pod_name(cluster, ordinal) for ordinal in range(instances)]
     goal = f"restored cluster {cluster}: {instances} members ONLINE"
     with guarding_joins(kube, cluster):
-        return wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)
+        return wait_until(
+            kube, cluster, credentials, unmet, what=goal, deadline=deadline, joining=pods, stall_seconds=seconds
+        )

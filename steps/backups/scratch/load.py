@@ -68,7 +68,7 @@ def clone_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> None
     primary = find_primary(kube, order.scratch)
     if order.servers > 1:
         try:
-            grow(kube, order.scratch, primary, order.servers, time.monotonic() - started)
+            grow(kube, order.scratch, primary, order.servers)
         except TimedOut as error:  # The backup is not at fault, because the first server started from its data.
             raise NotStarted(str(error)) from error
         for address in find_primary(kube, order.scratch).others:

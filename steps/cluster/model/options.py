@@ -92,7 +92,8 @@ def member_timeout_option(action: str = "shut down, start and catch up") -> Call
         "--member-timeout-seconds",
         type=click.IntRange(0, 7200),
         default=0,
-        help=f"Timeout in seconds for one member to {action}. 0 means the pod's grace period plus 600 s.",
+        help=f"Timeout in seconds for one member to {action}. With 0, the wait ends if there is no progress for the "
+        "pod's grace period plus 600 s.",
     )
 
 

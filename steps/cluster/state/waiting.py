@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.pods import backoff_reason, is_ready, name_of, why_not_ready
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.cluster_set import ClusterSet, cluster_set_of
+from steps.cluster.state.member_progress import READ_INTERVAL_SECONDS, read_progress
+from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.operator.pending_work import PendingWork, read_pending_work
 from steps.cluster.state.topology import DifferentRows, Topology, majority_topology, read_views, server_addresses
 from steps.core.errors import BadParameters, Temporary, TimedOut
 from steps.core.log import log
-from steps.core.polling import poll, poll_until
+from steps.core.polling import poll
+from steps.core.progress_wait import ProgressWait
 
 OPERATOR_SECONDS = 120.0
 """Time to wait for the operator to finish setting up servers. After an error, the operator retries 60 s later."""
@@ -32,9 +37,22 @@ MySQL 9.7.4 took 16 to 22 s with the default group_replication_member_expel_time
 CRASH_LOOP_RESTARTS = 3
 """Restarts after which a new server is considered unable to start. A clone restarts it once."""
 
+_SLOW_JOIN_ADVICE = (
+    "If a clone stops or restarts, check that server's log and free space. If a backlog grows, reduce the writes, or "
+    "raise replica_parallel_workers."
+)
+
 
 class ClusterRejected(BadParameters):
     """The operator rejected an InnoDBCluster and will not create its servers."""
+
+
+class WaitTimedOut(TimedOut):
+    """A cluster did not reach a condition. `readings` describes the progress of its joining servers, if any."""
+
+    def __init__(self, message: str, readings: str = "") -> None:
+        super().__init__(message)
+        self.readings = readings
 
 
 def is_rejected(cluster: Cluster) -> bool:
@@ -173,6 +191,8 @@ def wait_until(
     deadline: float,
     interval: float = 0.5,
     advice: str = "Check the pod events and the operator's log, then run the step again. It resumes where it stopped.",
+    joining: Collection[str] = (),
+    stall_seconds: float = 0,
 ) -> ClusterSnapshot:
     """Poll the cluster until a condition is met, and return the last snapshot.
 
@@ -183,6 +203,8 @@ def wait_until(
         deadline: Time on the clock of `steps.core.polling.now`.
         interval: Seconds between polls.
         advice: What to do after a timeout. It ends the error message.
+        joining: The pods whose progress in cloning and catching up is logged.
+        stall_seconds: If not 0, that progress moves the deadline to this many seconds later.
 
     Raises:
         ClusterRejected: The operator rejected the InnoDBCluster.
@@ -192,14 +214,19 @@ def wait_until(
     logged = ""
     reported: set[str] = set()
     snapshot: ClusterSnapshot | None = None
-    attempts = poll_until(deadline, interval)
-    for _ in attempts:
+    attempts = ProgressWait(deadline, interval, stall_seconds)
+    measured_at = 0.0
+    for elapsed in attempts:
         try:
             snapshot = read_cluster(kube, cluster, credentials)
+            if elapsed - measured_at >= READ_INTERVAL_SECONDS:
+                measured_at = elapsed
+                _observe(attempts, kube, snapshot, credentials, joining)
             missing = unmet(snapshot)
         except Temporary as error:  # Keep polling, for example while the API server restarts.
             missing = str(error)
         if not missing:
+            attempts.finish()
             return snapshot  # type: ignore[return-value]
         if snapshot and is_rejected(snapshot.cluster) and not snapshot.servers:
             raise ClusterRejected(
@@ -216,8 +243,21 @@ def wait_until(
         if snapshot and is_being_created(snapshot.cluster) and (reason := crash_loop(snapshot.servers)):
             raise TimedOut(f"{cluster} cannot start: {reason}. Goal: {what}. {advice}")
     blocking = snapshot.blocking_pods() if snapshot else []
-    raise TimedOut(
-        f"Timed out after {attempts.elapsed:.0f} s. Goal: {what}. Current state: {missing}. "
-        + (f"Blocked by: {'; '.join(blocking)}. " if blocking else "")
-        + advice
-    )
+    stall = f", with no progress for {stall_seconds:.0f} s" if stall_seconds else ""
+    readings = f"{attempts.describe()} {_SLOW_JOIN_ADVICE}" if attempts.describe() else ""
+    state = f"Timed out after {attempts.elapsed:.0f} s{stall}. Goal: {what}. Current state: {missing}."
+    blocked = f"Blocked by: {'; '.join(blocking)}." if blocking else ""
+    raise WaitTimedOut(" ".join(filter(None, [state, blocked, readings, advice])), readings)
+
+
+def _observe(
+    wait: ProgressWait, kube: Kube, snapshot: ClusterSnapshot, root: Credentials, joining: Collection[str]
+) -> None:
+    topology = snapshot.topology
+    for pod, address in server_addresses(snapshot.servers).items():
+        if address and pod in joining:
+            with suppress(NotFound, Forbidden):
+                # A new server has only the operator's account until it has the group's data.
+                login = root if pod in topology.views else operator_login(kube, topology.cluster, root)
+                if measure := read_progress(pod, address, topology.primary, login):
+                    wait.observe(measure)

@@ -37,6 +37,7 @@ from steps.cluster.model.spec.innodbcluster import (
     compare,
     drills_of,
     even_count_warning,
+    pod_name,
 )
 from steps.cluster.model.spec.merge import merge_specs
 from steps.cluster.model.spec.secrets import without_secrets
@@ -71,6 +72,7 @@ from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.deploy_cluster.earlier import Earlier, find_earlier
 from steps.runbooks.deploy_cluster.runbook import RUNBOOK
 
+STALL_SECONDS = 600
 _EFFECTS = {"created": "was created", "changed": "was changed", "unchanged": "needed no change"}
 
 
@@ -125,10 +127,11 @@ class DeployOptions(TargetOptions):
         help="Whether every transaction is archived for point-in-time recovery. With keep, an existing cluster keeps "
         "its setting, and a new cluster does not archive.",
     )
-    timeout_seconds: int = option_field(
+    timeout_seconds: int | None = option_field(
         type=click.IntRange(10, 7200),
-        default=600,
-        help="Seconds to wait until all members are ONLINE and all Routers are ready.",
+        default=None,
+        help="Seconds to wait until all members are ONLINE and all Routers are ready. If empty, the wait ends after "
+        f"{STALL_SECONDS} s without progress.",
     )
     join_guard: str = option_field(
         type=click.Choice(["on", "off", KEEP]),
@@ -241,7 +244,7 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         actions = [*actions, "wait until the cluster is ready, and test a write"]
         found = _Found(
             started=started,
-            deadline=started + self.options.timeout_seconds,
+            deadline=started + (self.options.timeout_seconds or STALL_SECONDS),
             request=request,
             existing=existing,
             planned=planned,
@@ -271,13 +274,27 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         goal = f"{cluster}: {servers} members ONLINE, {routers} Routers ready"
         try:
             with advising_completion(kube, cluster, self.credentials, None), explaining_startup(kube, cluster):
-                self.ready = wait_until(kube, cluster, self.credentials, unmet, what=goal, deadline=found.deadline)
+                self.ready = wait_until(
+                    kube,
+                    cluster,
+                    self.credentials,
+                    unmet,
+                    what=goal,
+                    deadline=found.deadline,
+                    joining=[pod_name(cluster, ordinal) for ordinal in range(servers)],
+                    stall_seconds=0 if self.options.timeout_seconds else STALL_SECONDS,
+                )
         except ClusterRejected as error:
             raise rejection_error(kube, self.resource) from error
         if self.ready.pending.reasons():  # A member is ONLINE before the operator has added it to the metadata.
-            read_settled_cluster(kube, cluster, self.credentials, seconds=min(OPERATOR_SECONDS, found.deadline - now()))
+            seconds = min(OPERATOR_SECONDS, self._deadline(found) - now())
+            read_settled_cluster(kube, cluster, self.credentials, seconds=seconds)
         for pod in unconfigured_servers(self.ready.cluster):
             configure_server(kube, self.ready.topology, pod, self.credentials)
+
+    def _deadline(self, found: _Found) -> float:
+        """Return the deadline of a later wait. Only a given timeout includes the time that the servers have taken."""
+        return found.deadline if self.options.timeout_seconds else now() + STALL_SECONDS
 
     def verify(self, found: _Found) -> None:
         assert self.ready is not None
@@ -285,7 +302,7 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         self.address = f"{host}:{port}"
         members = {member.pod: member.address for member in self.ready.topology.members}
         if not cluster_set_of(self.ready.topology, self.credentials).is_replica:
-            seconds = _verify_write(host, port, members, self.credentials, deadline=found.deadline)
+            seconds = _verify_write(host, port, members, self.credentials, deadline=self._deadline(found))
             log("write-verified", address=self.address, members=len(members), seconds=round(seconds, 3))
 
     def conclude(self, found: _Found) -> None:

@@ -58,11 +58,12 @@ def wait_for_member(
     old_uuid: str,
     seconds: float,
     clone: Clone | None = None,
+    stall_seconds: float = 0,
 ) -> Topology:
     """Wait until a server on a new volume is ONLINE, has caught up and has replaced the old one in the metadata.
 
     Raises:
-        TimedOut: That did not happen within `seconds`.
+        TimedOut: That did not happen within `seconds`, which progress extends by `stall_seconds`.
     """
     replaced, cloned = False, ClonedServers(kube, credentials)
 
@@ -98,7 +99,16 @@ def wait_for_member(
         f"compare-members later. A new run of {NAME} would delete the new volume and start over."
     )
     return wait_until(
-        kube, cluster, credentials, unmet, what=goal, deadline=now() + seconds, interval=LOOK_SECONDS, advice=advice
+        kube,
+        cluster,
+        credentials,
+        unmet,
+        what=goal,
+        deadline=now() + seconds,
+        interval=LOOK_SECONDS,
+        advice=advice,
+        joining=[pod],
+        stall_seconds=stall_seconds,
     ).topology
 
 

@@ -34,6 +34,7 @@ ACCEPT = shared.finding_names()
 UID = Text("a UID", "0-9a-f-", 36)
 GTIDS = Text("a GTID set", "A-Za-z0-9_:,-", 100_000, form="gtids")
 
+STALL_SECONDS = 3600
 CHECK_SECONDS = 600
 """Seconds allowed for the safety checks of a rebuild.
 
@@ -68,10 +69,11 @@ class RebuildPreflightOptions(RebuildOptions):
 
 @dataclass(frozen=True, kw_only=True)
 class RebuildMemberOptions(RebuildOptions):
-    timeout_seconds: int = option_field(
+    timeout_seconds: int | None = option_field(
         type=click.IntRange(5, 7 * 86400),
-        default=3600,
-        help="Timeout in seconds for the old server to stop and for the new one to copy the data and catch up.",
+        default=None,
+        help="Timeout in seconds for the old server to stop and for the new one to copy the data and catch up. If "
+        f"empty, the wait ends after {STALL_SECONDS} s without progress.",
     )
     claim_uid: str = option_field(
         required=True, type=UID, help="UID of the claim to delete, from rebuild-preflight's output."
@@ -109,18 +111,19 @@ class _Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
     Args:
         claim_uid: The only claim that may be deleted.
         planned: The only errant transactions that may be discarded.
-        seconds: Timeout for the new server.
+        seconds: Total time for the new server, or None to wait until it stalls.
     """
 
     declaration = RUNBOOK
 
     def __init__(
-        self, options: RebuildOptions, *, claim_uid: str = "", planned: GtidSet | None = None, seconds: int = 0
+        self, options: RebuildOptions, *, claim_uid: str = "", planned: GtidSet | None = None, seconds: int | None = 0
     ) -> None:
         super().__init__(options)
         self.claim_uid = claim_uid
         self.planned = planned
-        self.seconds = seconds
+        self.seconds = STALL_SECONDS if seconds is None else seconds
+        self.stall_seconds = STALL_SECONDS if seconds is None else 0
         self.accepted = rules.parse_accepted(options.accept)
         self.server_uuid = ""
         self.donor = ""
@@ -185,6 +188,7 @@ class _Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
             old_uuid=str(state.get("server_uuid") or ""),
             seconds=self.seconds,
             clone=Clone(self.kube, self.credentials, found.pod, self.donor, state.get("unsound") or ()),
+            stall_seconds=self.stall_seconds,
         )
         configure_server(self.kube, self.topology, found.pod, self.credentials)
 

@@ -272,7 +272,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         """Add a new cluster's remaining servers, and apply the settings that had to wait for the data."""
         if outputs.members_online < servers:
             started = time.monotonic()
-            online = grow(self.kube, self.cluster, self.primary(), servers, outputs.seconds)
+            online = grow(self.kube, self.cluster, self.primary(), servers)
             applied = round(outputs.seconds_applied + time.monotonic() - started, 3)
             outputs = replace(outputs, members_online=online, seconds_applied=applied)
         if zone := deferred_time_zone(self.resource):

@@ -47,6 +47,7 @@ from steps.runbooks.scale_cluster.plan import Plan as Scaling
 from steps.runbooks.scale_cluster.runbook import RUNBOOK
 
 NAME = RUNBOOK.name
+STALL_SECONDS = 900
 MEMBER_ACTIONS = ("add-server", "move-primary", "remove-server")
 _Wait = Callable[[Callable[[ClusterSnapshot], str], str], ClusterSnapshot]
 
@@ -79,8 +80,11 @@ class ScaleClusterOptions(TargetOptions):
         "is always kept.",
     )
     dry_run: bool = option_field(shared.dry_run)
-    timeout_seconds: int = option_field(
-        type=click.IntRange(10, 7200), default=900, help="Seconds to wait for each server that is added or removed."
+    timeout_seconds: int | None = option_field(
+        type=click.IntRange(10, 7200),
+        default=None,
+        help="Seconds to wait for each server that is added or removed. If empty, the wait ends after "
+        f"{STALL_SECONDS} s without progress.",
     )
     transaction_seconds: int | None = option_field(switching.optional_transaction_seconds)
     accept: str | None = option_field(switching.accept)
@@ -115,6 +119,8 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     def __init__(self, options: ScaleClusterOptions) -> None:
         super().__init__(options)
         workflow = options.workflow or os.environ.get("TIPHYS_WORKFLOW")
+        self.seconds = options.timeout_seconds or STALL_SECONDS
+        self.stall_seconds = 0 if options.timeout_seconds else STALL_SECONDS
         self.can_resume = bool(workflow)
         self.workflow = workflow or f"{NAME}-{secrets.token_hex(4)}"
 
@@ -149,7 +155,7 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
             # The new primary depends on the applier queues, so an approval does not fix it.
             scope=["switch the primary" if action.kind == "move-primary" else str(action) for action in actions],
             text=describe(scaling, dry_run=True).removeprefix(f"{DRY_RUN} "),
-            seconds=600 + options.timeout_seconds * len(actions),
+            seconds=600 + self.seconds * len(actions),
             switches=any(action.kind == "move-primary" for action in actions),
         )
 
@@ -165,7 +171,7 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
                     self._move_primary(action.pod)
                     continue
                 with self._advising(action):
-                    apply_action(self.kube, self.cluster, self.credentials, action, self.options.timeout_seconds)
+                    apply_action(self.kube, self.cluster, self.credentials, action, self.seconds, self.stall_seconds)
                 with self._history_store.updating() as history:
                     history.actions.append(str(action))
         except BaseException:
@@ -247,7 +253,7 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
         current = self._current_size(self._live_group.snapshot(), self.options.servers)
         others = ranked_pods(self._successors(current), current.weights, current.queued)
         rules = self.switch_rules()
-        seconds = min(rules.wait_seconds, self.options.timeout_seconds)
+        seconds = min(rules.wait_seconds, self.seconds)
         rules = replace(rules, wait_seconds=seconds, workflow=self.workflow)
         move_primary(self.kube, self.cluster, pod, self.credentials, rules=rules, alternatives=others)
 
@@ -270,7 +276,7 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
                 credentials,
                 lambda snapshot: removal.lagging(snapshot.topology, pod, data.held[pod], credentials),
                 what=f"{cluster}: the other members have the data of {pod}",
-                deadline=now() + self.options.timeout_seconds,
+                deadline=now() + self.seconds,
                 advice=f"{pod} was not removed. Run check-cluster, and run {NAME} again when the members have caught "
                 "up.",
             )
@@ -327,8 +333,10 @@ def _claim_uids(kube: Kube) -> dict[str, str]:
     return {name_of(claim): str(claim["metadata"]["uid"]) for claim in kube.all("persistentvolumeclaims")}
 
 
-def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Action, timeout: float) -> None:
-    """Apply one action of a plan and wait for it to complete. Raise TimedOut after `timeout` seconds."""
+def apply_action(
+    kube: Kube, cluster: str, credentials: Credentials, action: Action, timeout: float, stall_seconds: float = 0
+) -> None:
+    """Apply one action of a plan and wait for it. Raise TimedOut after `timeout`, unless `stall_seconds` extends it."""
     deadline = now() + timeout
 
     def wait(unmet: Callable[[ClusterSnapshot], str], goal: str) -> ClusterSnapshot:
@@ -336,7 +344,16 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
             _require_count(snapshot, action)
             return unmet(snapshot)
 
-        return wait_until(kube, cluster, credentials, unmet_unless_reverted, what=goal, deadline=deadline)
+        return wait_until(
+            kube,
+            cluster,
+            credentials,
+            unmet_unless_reverted,
+            what=goal,
+            deadline=deadline,
+            joining=[action.pod],
+            stall_seconds=stall_seconds,
+        )
 
     match action.kind:
         case "set-routers":

@@ -126,7 +126,8 @@ def seed(
         raise refusal(manifest.name, [f"InnoDBCluster {name} exists, and is not an unfinished restore of it"])
     elif "initDB" not in cluster.spec:
         return log("cluster-unchanged", cluster=name)
-    held, login, started = HeldBackup(backup), Credentials("root", new_password()), now()
+    held = HeldBackup(backup)
+    login = Credentials("root", new_password())
     others = OtherServers(kube, held) if cluster.server_count > 1 else None
     with ExitStack() as stack:
         stack.callback(held.released.set)
@@ -144,7 +145,7 @@ def seed(
             target = _wait_for_group(kube, name, held, donor, seconds, others)
     if others:
         # The source's accounts can be dropped only while no server is joining.
-        topology = wait_for_members(kube, name, target.credentials, now() - started).topology
+        topology = wait_for_members(kube, name, target.credentials).topology
         addresses = [member.address for member in sorted(topology.members, key=lambda each: each.role != "PRIMARY")]
         target = replace(target, host=addresses[0], others=tuple(addresses[1:]))
     _take_over(kube, cluster, backup, target)

@@ -34,7 +34,7 @@ from steps.cluster.operations.restarts.soundness import switch_refusals, unsound
 from steps.cluster.operations.switching.candidates import ranked_pods, unready_members
 from steps.cluster.operations.switching.rules import DEFAULT_TRANSACTION_SECONDS, SwitchRules
 from steps.cluster.state.topology import Topology
-from steps.cluster.state.waiting import OPERATOR_SECONDS, ClusterSnapshot, read_cluster, wait_until
+from steps.cluster.state.waiting import OPERATOR_SECONDS, ClusterSnapshot, WaitTimedOut, read_cluster, wait_until
 from steps.core.errors import Refused, StepError, TimedOut, VerdictAborted
 from steps.core.log import log
 from steps.core.polling import now, poll
@@ -214,6 +214,7 @@ class _RollingRestart:
                 lambda current: "; ".join(reasons_not_to_restart(current, allow_outage=allow_outage)),
                 "all members are ONLINE and the operator has finished",
                 timeout,
+                [name_of(pod) for pod in snapshot.servers],
             )
         except TimedOut as error:
             raise Refused(
@@ -233,13 +234,23 @@ class _RollingRestart:
                 "run has ended."
             )
 
-    def _wait(self, unmet: Callable[[ClusterSnapshot], str], what: str, seconds: float) -> ClusterSnapshot:
+    def _wait(
+        self, unmet: Callable[[ClusterSnapshot], str], what: str, seconds: float, joining: Collection[str]
+    ) -> ClusterSnapshot:
         def unmet_or_stopped(snapshot: ClusterSnapshot) -> str:
             self._check_may_continue(snapshot)
             return unmet(snapshot)
 
-        goal, deadline = f"{self._cluster}: {what}", now() + seconds
-        return wait_until(self._kube, self._cluster, self._credentials, unmet_or_stopped, what=goal, deadline=deadline)
+        return wait_until(
+            self._kube,
+            self._cluster,
+            self._credentials,
+            unmet_or_stopped,
+            what=f"{self._cluster}: {what}",
+            deadline=now() + seconds,
+            joining=joining,
+            stall_seconds=0 if self._options.member_seconds else seconds,
+        )
 
     def _switch_rules(self, snapshot: ClusterSnapshot, primary: ServerInstance) -> SwitchRules:
         lock = cluster_lock.read(snapshot.cluster)
@@ -290,10 +301,13 @@ class _RollingRestart:
         else:
             self._shut_down(server, topology)
         timeout = self._options.member_timeout(server)
+        goal = f"server {server.pod} has rejoined and caught up"
         try:
-            self._wait(self._rejoin_condition(server), f"server {server.pod} has rejoined and caught up", timeout)
+            self._wait(self._rejoin_condition(server), goal, timeout, [server.pod])
         except TimedOut as error:
-            raise MemberNotRejoined(self._describe_not_rejoined(server, timeout), server.pod) from error
+            readings = error.readings if isinstance(error, WaitTimedOut) else ""
+            message = f"{self._describe_not_rejoined(server, timeout)} {readings}".rstrip()
+            raise MemberNotRejoined(message, server.pod) from error
         with HistoryStore(self._kube, self._cluster, self._workflow).updating() as history:
             history.restarted.append(server.pod)
             history.actions.append(f"restarted {server.pod}")
@@ -343,8 +357,9 @@ class _RollingRestart:
         if error := snapshot.topology.unreachable.get(server.pod):
             observations.append(f"its server does not respond ({error})")
         remaining = sorted(pod for pod in self._not_restarted(snapshot) if pod != server.pod)
+        limit = f"within {timeout} s" if self._options.member_seconds else f"after {timeout} s without progress"
         return (
-            f"{server.pod} did not rejoin the group within {timeout} s. Status: {'; '.join(observations)}. "
+            f"{server.pod} did not rejoin the group {limit}. Status: {'; '.join(observations)}. "
             f"{_describe_others(snapshot.topology)}. Not yet restarted: {', '.join(remaining) or 'none'}. Repair the "
             f"server first. For details, run: kubectl describe pod {server.pod} -n {self._kube.namespace}; "
             f"kubectl logs {server.pod} -c {SERVER_CONTAINER} -n {self._kube.namespace}."

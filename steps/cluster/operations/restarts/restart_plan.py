@@ -85,7 +85,7 @@ class RestartOptions:
 
     Attributes:
         since: Members that started at or after this time are skipped. None restarts all members.
-        member_seconds: Timeout for one member to stop, rejoin and catch up. 0 derives it from the pod's grace period.
+        member_seconds: Timeout for one member to stop, rejoin and catch up. With 0, only a stall ends the wait.
         original_identities: Pod UID or container ID of each server at the start of the run, by pod name. A server
             in this mapping is considered restarted once its ID has changed, regardless of `since`.
         allow_outage: Allow a restart in a cluster that has too few servers to keep its quorum.
@@ -98,7 +98,7 @@ class RestartOptions:
     allow_outage: bool = False
 
     def member_timeout(self, server: ServerInstance) -> int:
-        """Return the seconds allowed for a member to stop, rejoin and catch up."""
+        """Return the seconds allowed for a member to rejoin, or without progress if `member_seconds` is 0."""
         return self.member_seconds or server.grace_seconds + START_SECONDS
 
     def is_restarted(self, server: ServerInstance) -> bool:
@@ -192,6 +192,7 @@ class Plan:
         primary: Pod of the primary before the restart.
         done: Pods that have already been restarted.
         seconds: Timeout of each restart, by pod name.
+        is_stall_limit: Whether `seconds` counts only the time without progress.
     """
 
     order: tuple[str, ...]
@@ -199,6 +200,7 @@ class Plan:
     done: tuple[str, ...]
     method: Method
     seconds: Mapping[str, int]
+    is_stall_limit: bool = False
 
     def __str__(self) -> str:
         return "; ".join(self.steps()) or "nothing to restart"
@@ -215,7 +217,8 @@ class Plan:
             elif pod == self.primary:
                 lines.append(f"switch the primary from {pod} to the best secondary")
             action = "evict its pod" if self.method is Method.POD else "stop mysqld so that its container restarts"
-            lines.append(f"restart {pod} ({action}; at most {self.seconds[pod]} s)")
+            unit = "s without progress" if self.is_stall_limit else "s"
+            lines.append(f"restart {pod} ({action}; at most {self.seconds[pod]} {unit})")
         return lines
 
 
@@ -232,6 +235,7 @@ def plan(
         done=tuple(restarted),
         method=options.method,
         seconds=timeouts,
+        is_stall_limit=not options.member_seconds,
     )
 
 

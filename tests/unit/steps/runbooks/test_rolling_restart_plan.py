@@ -149,18 +149,18 @@ def make_plan(options: RestartOptions) -> Plan:
 
 def test_plan_lists_each_step_with_its_timeout() -> None:
     assert make_plan(RestartOptions()).steps() == [
-        "restart demo-2 (evict its pod; at most 720 s)",
-        "restart demo-1 (evict its pod; at most 720 s)",
+        "restart demo-2 (evict its pod; at most 720 s without progress)",
+        "restart demo-1 (evict its pod; at most 720 s without progress)",
         "switch the primary from demo-0 to the best secondary",
-        "restart demo-0 (evict its pod; at most 720 s)",
+        "restart demo-0 (evict its pod; at most 720 s without progress)",
     ]
     assert "at most 7 s" in str(make_plan(RestartOptions(Method.SERVER, member_seconds=7))) and "mysqld" in str(
         make_plan(RestartOptions(Method.SERVER))
     )
     assert make_plan(RestartOptions(original_identities={"demo-0": "was"})).steps() == [
         "skip demo-0, which has already been restarted",
-        "restart demo-2 (evict its pod; at most 720 s)",
-        "restart demo-1 (evict its pod; at most 720 s)",
+        "restart demo-2 (evict its pod; at most 720 s without progress)",
+        "restart demo-1 (evict its pod; at most 720 s without progress)",
     ], "a primary that has been restarted stays primary"
     assert str(make_plan(RestartOptions(since=datetime(2020, 1, 1, tzinfo=UTC)))).startswith("skip demo-0")
 
