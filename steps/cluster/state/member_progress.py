@@ -22,7 +22,8 @@ _STAGE_SQL = "SELECT stage, data, estimate FROM performance_schema.clone_progres
 def read_progress(pod: str, address: str, primary: Member | None, credentials: Credentials) -> Measure | None:
     """Return the bytes of a server's running clone, or else the transactions that it has of the primary's.
 
-    The result is None if the server does neither, or does not respond, as during the restart that ends a clone.
+    Without `primary`, only a clone is measured. The result is None if the server does neither, or does not
+    respond, as during the restart that ends a clone.
     """
     login = replace(credentials, eventual=True)  # A consistent read would wait for the backlog.
     with suppress(StepError), session(address, SERVER_PORT, login, what=pod, **_TIMEOUTS) as connection:

@@ -96,7 +96,8 @@ def wait_for_member(
     goal = f"{cluster}: {pod} is ONLINE on a new volume and in the metadata"
     advice = (
         "The member may lack unlogged rows. Check the pod's events and the operator's log, and run "
-        f"compare-members later. A new run of {NAME} would delete the new volume and start over."
+        f"compare-members later. A new run of {NAME} waits for a clone that is in progress, and otherwise would "
+        "delete the new volume and start over. To give up the clone, delete the pod first."
     )
     return wait_until(
         kube,

@@ -34,6 +34,9 @@ ACCEPT = shared.finding_names()
 UID = Text("a UID", "0-9a-f-", 36)
 GTIDS = Text("a GTID set", "A-Za-z0-9_:,-", 100_000, form="gtids")
 
+_NO_CLAIM = "00000000-0000-0000-0000-000000000000"
+"""The planned UID of a run that must delete nothing. No claim has it."""
+
 STALL_SECONDS = 3600
 CHECK_SECONDS = 600
 """Seconds allowed for the safety checks of a rebuild.
@@ -136,7 +139,14 @@ class _Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
         seconds = self.seconds + CHECK_SECONDS
         if not is_preflight and not volume.is_in_service(self.kube, self.cluster, pod, self.claim_uid):
             return Plan(found=_Found(pod=pod, is_deleted=True), state=self._lock_state(pod), seconds=seconds)
-        facts = survey.with_comparisons(self.kube, self._read_facts(pod), self.credentials)
+        facts = self._read_facts(pod)
+        if is_preflight and survey.is_still_cloning(self.kube, facts, self.credentials):
+            return Plan(
+                found=_Found(pod=pod, facts=replace(facts, claim_uid=_NO_CLAIM, silence="", errant={})),
+                actions=[f"keep the volume of {pod}, wait for the clone that an earlier run began, and check the result"],
+                refusals=list(facts.obstacles),
+            )
+        facts = survey.with_comparisons(self.kube, facts, self.credentials)
         return Plan(
             found=_Found(pod=pod, facts=facts),
             text=f"This would {rules.describe_plan(facts, dry_run=False)}",

@@ -12,10 +12,13 @@ from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.locks.record import ClusterLock, read_annotation
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
+from steps.cluster.model.unconfigured import REBUILT, unconfigured_servers
 from steps.cluster.operations.creation.old_volumes import claim_of
 from steps.cluster.state.divergence import MemberComparison, as_member, compare_members
 from steps.cluster.state.facts.outage import read_outage
 from steps.cluster.state.facts.read_facts import beyond_primary
+from steps.cluster.state.member_progress import read_progress
+from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.topology import DifferentRows, Member, Topology, server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from steps.core.errors import StepError
@@ -89,6 +92,16 @@ def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Fact
     return replace(facts, own_comparison=own)
 
 
+def is_still_cloning(kube: Kube, facts: Facts, credentials: Credentials) -> bool:
+    """Return whether the new server of an earlier rebuild is cloning a group that has a primary."""
+    cluster = facts.topology.cluster
+    is_unfinished = unconfigured_servers(kube.cluster(cluster)).get(facts.pod) == REBUILT
+    address = server_addresses(kube.servers(cluster)).get(facts.pod)
+    if not (is_unfinished and address and facts.donor) or facts.claim_deleted:
+        return False
+    return read_progress(facts.pod, address, None, operator_login(kube, cluster, credentials)) is not None
+
+
 def missing_on(primary: Member, gtids: GtidSet, credentials: Credentials) -> GtidSet:
     """Return the transactions in `gtids` that the primary still lacks after a short wait for in-flight commits."""
     with primary.session(credentials) as connection:
@@ -109,11 +122,7 @@ def _compare(topology: Topology, members: tuple[Member, ...], credentials: Crede
 
 def _cluster_refusals(snapshot: ClusterSnapshot, pod: str, workflow: str) -> list[str]:
     # The operator's pending operations block the rebuild, except for operations on the member to rebuild.
-    pending = replace(
-        snapshot.pending,
-        unregistered=tuple(name for name in snapshot.pending.unregistered if name != pod),
-        unfinished=tuple(name for name in snapshot.pending.unfinished if name != pod),
-    )
+    pending = snapshot.pending.without([pod])
     locked = [] if rollback_waiting_for(snapshot.cluster, pod) else lock_refusals(snapshot.cluster, workflow)
     reasons = [*locked, *pending.reasons()]
     if is_terminating(snapshot.cluster):

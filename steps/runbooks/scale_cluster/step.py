@@ -233,7 +233,9 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
             sound = [member.pod for member in snapshot.topology.secondaries if member.pod not in current.unsound]
             refusals += self._successor_refusals(current)
         if kinds.intersection(MEMBER_ACTIONS):
-            refusals += snapshot.pending.reasons()
+            # The run waits for a server that an earlier run has added, so the operator may still be busy with it.
+            awaited = [action.pod for action in actions if action.kind == "configure-server"]
+            refusals += snapshot.pending.without(awaited).reasons()
         removed = [action.pod for action in actions if action.kind == "remove-server"]
         data = removal.check(snapshot, removed, self.credentials, self.options.delete_claims, sound)
         return [*refusals, *scaling.refusals, *data.refusals]

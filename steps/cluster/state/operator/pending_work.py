@@ -13,7 +13,8 @@ rolling restarts observed with that version.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Collection
+from dataclasses import dataclass, replace
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
@@ -45,6 +46,12 @@ class PendingWork:
     unfinished: tuple[str, ...] = ()
     primary_unregistered: bool = False
     error: str = ""
+
+    def without(self, pods: Collection[str]) -> PendingWork:
+        """Return the pending operations on all servers except `pods`."""
+        unregistered = tuple(name for name in self.unregistered if name not in pods)
+        unfinished = tuple(name for name in self.unfinished if name not in pods)
+        return replace(self, unregistered=unregistered, unfinished=unfinished)
 
     def reasons(self) -> list[str]:
         """Return one message for each kind of pending operation."""
