@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 from steps.core.log import Progress
@@ -9,6 +11,18 @@ from steps.core.polling import Poll, now
 
 MAX_RESTARTS = 5
 """How often work may start again from zero. After that, it must get further than before to count as progress."""
+
+_renewals: list[Callable[[], None]] = []
+
+
+@contextmanager
+def renewing(renew: Callable[[], None]) -> Iterator[None]:
+    """Call `renew` whenever a wait in the block moves its deadline, so that a lease can last as long as the wait."""
+    _renewals.append(renew)
+    try:
+        yield
+    finally:
+        _renewals.remove(renew)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -87,3 +101,5 @@ class ProgressWait(Poll):
     def _extend(self) -> None:
         if self._stall_seconds:
             self.deadline = max(self.deadline, now() + self._stall_seconds)
+            for renew in _renewals:
+                renew()

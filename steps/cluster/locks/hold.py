@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -15,6 +15,9 @@ from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import StepError, Temporary
+from steps.core.progress_wait import renewing
+
+_RENEWAL_SECONDS = 60
 
 
 @dataclass
@@ -42,6 +45,14 @@ class HeldLock:
         lock = replace(self.lock, previous_state=_as_stored({**self.lock.previous_state, **state}))
         acquire_lock(self._kube, self._cluster, lock)
         self.lock = lock
+
+    def _renew(self, seconds: float) -> None:
+        """Move the expiry time of a lock that has one to `seconds` from now, at most once in `_RENEWAL_SECONDS`."""
+        if self.lock.expires and self.lock.expires < expiry_time(seconds - _RENEWAL_SECONDS):
+            lock = replace(self.lock, expires=expiry_time(seconds))
+            with suppress(Temporary):  # The next advance tries again.
+                acquire_lock(self._kube, self._cluster, lock)
+                self.lock = lock
 
 
 def _as_stored(state: Mapping[str, Any]) -> dict[str, Any]:
@@ -72,8 +83,8 @@ def hold_lock(
         workflow: Name of the workflow, which owns the lock.
         runbook: Name of the runbook. `check-cluster` shows it, and `drill-undo` uses it to choose the rollback.
         state: JSON-serializable values to store in a new lock, such as the settings before the change.
-        expires_after: Seconds until `reap` may release the lock of a run outside a workflow. Inside a workflow, the
-            lock is valid until the workflow ends.
+        expires_after: Seconds until `reap` may release the lock of a run outside a workflow. They count again from
+            each advance of a `ProgressWait`. Inside a workflow, the lock is valid until the workflow ends.
 
     Raises:
         Refused: Another workflow holds the lock, or the cluster is in multi-primary mode.
@@ -86,7 +97,8 @@ def hold_lock(
         acquire_lock(kube, cluster, lock)
     held = HeldLock(kube, cluster, lock, resumed)
     try:
-        yield held
+        with renewing(lambda: held._renew(expires_after)):
+            yield held
     except StepError as error:
         if not held.kept and not isinstance(error, Temporary):
             cluster_lock.try_to_release(kube, cluster, workflow)
