@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import closing
 
 from steps.backups.catalog.leases import read_lease
@@ -48,7 +47,6 @@ def scratch_request(kube: Kube, cluster: str, workflow: str, backup: Backup, sou
 
 def clone_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> None:
     """Create the scratch cluster from a physical backup, or continue an earlier attempt."""
-    started = time.monotonic()
     bucket = order.location.open(16)
     with closing(bucket), read_lease(bucket, order.backup, order.run, lingers=True, required=False):
         backup = open_backup(bucket, order.backup)

@@ -12,8 +12,7 @@ rolling restarts observed with that version.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
 from steps.clients.kube.api import Object
