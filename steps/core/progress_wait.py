@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -69,6 +70,7 @@ class ProgressWait(Poll):
         super().__init__(deadline, interval)
         self._stall_seconds = stall_seconds
         self._works: dict[str, _Work] = {}
+        self.advanced_at = -math.inf
 
     def observe(self, measure: Measure) -> None:
         """Record a reading. Work advances if less remains than ever before, so a growing backlog is a stall."""
@@ -81,6 +83,7 @@ class ProgressWait(Poll):
             self._extend()
         elif (gain := work.best.remaining - measure.remaining) > 0:
             work.best = measure
+            self.advanced_at = now()
             if measure.total is not None:
                 work.bar.advance(gain)
             self._extend()

@@ -72,7 +72,7 @@ timeout = option(
     type=click.FloatRange(0, 3600),
     default=0,
     help="Seconds to wait for the group to recover. 0 means 180 s, plus the grace period if a pod is shut "
-    "down, plus 150 s for each additional member that the fault targets.",
+    "down, plus 150 s for each additional member that the fault targets, and longer while a member is catching up.",
 )
 abort_no_quorum = option(
     "--abort-no-quorum-seconds",

@@ -30,6 +30,7 @@ from steps.core.log import log
 from steps.core.outputs import report_unchanged
 from steps.drills.abort_limits import AbortLimits, KillSwitch, StopReason, recovery_timeout
 from steps.drills.application import application_of
+from steps.drills.catch_up import CatchUp
 from steps.drills.facts import DrillFacts
 from steps.drills.faults.evidence import Evidence, Proof, Target
 from steps.drills.faults.fault import Fault, FaultContext
@@ -340,6 +341,9 @@ class Drill:
         proof: Proof | None = None
         recovered_at: float | None = None
         timeout_at = injected_at + self._wait_seconds(target)
+        catch_up = CatchUp(self._sampler.pods.address, self._context.credentials, self._recovery_seconds(target))
+        # A given timeout is a budget. Outside a workflow, the lock would expire during a longer wait.
+        may_extend = not (self._parameters.timeout_seconds or self._by_hand)
         while True:
             threading.Event().wait(TICK_SECONDS)
             self._read_samples()
@@ -368,11 +372,18 @@ class Drill:
                 and now - recovered_at >= self._parameters.settle_seconds + self._application_grace(now)
             ):
                 return self._end("recovered", "the group was fully ONLINE and writes succeeded")
-            if recovered_at is None and now >= timeout_at:
-                summary = self._snapshots[-1].topology.summary() if self._snapshots else "no member sample was received"
-                return self._end(
-                    "timeout", f"the group did not recover within {self._recovery_seconds(target):.0f} s: {summary}"
-                )
+            if is_serving and not has_recovered:
+                catch_up.observe(self._snapshots[-1].topology)
+            is_extended = may_extend and not catch_up.has_stalled
+            if recovered_at is None and now >= timeout_at and not is_extended:
+                return self._end("timeout", self._describe_timeout(target, catch_up))
+
+    def _describe_timeout(self, target: Target, catch_up: CatchUp) -> str:
+        summary = "no member sample was received"
+        if self._snapshots:
+            topology = self._snapshots[-1].topology
+            summary = "; ".join(filter(None, [topology.summary(), catch_up.describe(topology)]))
+        return f"the group did not recover within {self._recovery_seconds(target):.0f} s: {summary}"
 
     def _application_grace(self, now: float) -> float:
         """Return the extra seconds to wait for the application, which may reconnect later than the SQL clients."""
