@@ -4,11 +4,16 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
+from steps.orchestration.rollback.step import roll_back_run
+from steps.runbooks.backup.release import release_donor
 from steps.runbooks.backup.step import backup
+from steps.runbooks.upgrade_cluster.runbook import RUNBOOK
 from steps.runbooks.upgrade_cluster.step import check_upgrade, upgrade_cluster
-from workflows.building.containers import call, container
+from workflows.building.containers import call, container, output_of
 from workflows.building.forms import grouped
+from workflows.building.overrides import AFTER_FAILURE
 from workflows.building.pack import runbook, workflow_parameters
+from workflows.building.rollback import HANDLER
 from workflows.building.sizes import MEASURING, MOVING
 
 DESCRIPTION = """\
@@ -26,6 +31,7 @@ cluster, pause its sync and set `sync-paused`, because reverting the version can
 
 PROCEEDS = "{{steps.check-upgrade.outputs.parameters.goes-on}} == true"
 NEEDS_BACKUP = "{{steps.check-upgrade.outputs.parameters.needs-backup}} == true"
+_MAY_BACK_UP = "{{workflow.parameters.make-backup}} == true"
 _LAST_PARAMETERS = {"Switchover": ("transaction-seconds",), "Rehearsal": ("rehearse",), "Pause": ("max-pause-seconds",)}
 
 
@@ -38,6 +44,7 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=grouped(workflow_parameters([check_upgrade, upgrade_cluster]), _LAST_PARAMETERS),
         entrypoint="upgrade",
+        on_exit=HANDLER,
     ) as template:
         check_container = container(check_upgrade, s3=True, s3_needed=False, size=MEASURING)
         backup_container = container(backup, s3=True, s3_needed=False, backup_key=True, size=MOVING)
@@ -47,8 +54,15 @@ def build() -> WorkflowTemplate:
         upgrade_container = container(upgrade_cluster, s3=True, s3_needed=False, size=MEASURING)
         with Steps(name="upgrade"):
             call(check_upgrade, check_container)
-            # Back up the whole cluster with the default options, because a rollback may need the backup.
+            # Back up the whole cluster, whatever its schedule excludes, because a rollback may need the backup.
             backup_defaults = {each.name: each.default or "" for each in backup.parameters if each.name != "cluster"}
-            call(backup, backup_container, when=f"{PROCEEDS} && {NEEDS_BACKUP}", values=backup_defaults)
+            values = backup_defaults | {"method": output_of(check_upgrade, "backup-method")}
+            call(backup, backup_container, when=f"{PROCEEDS} && {NEEDS_BACKUP}", values=values)
             call(upgrade_cluster, upgrade_container, when=PROCEEDS)
+        undo = container(roll_back_run, timeout=f"{RUNBOOK.rollback_seconds // 60}m")
+        release = container(release_donor, timeout="5m")
+        with Steps(name=HANDLER):
+            call(roll_back_run, undo, name="roll-back", when=AFTER_FAILURE, values={"keep-ledger": "false"})
+            # A physical backup that was killed leaves its session on the donor.
+            call(release_donor, release, when=f"{AFTER_FAILURE} && {_MAY_BACK_UP}")
     return template

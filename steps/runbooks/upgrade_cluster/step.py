@@ -5,6 +5,7 @@ A backup may run between the two steps, so check-upgrade asks for the approval i
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -12,6 +13,7 @@ from typing import Any
 
 import click
 
+from steps.backups.dump_format.manifest import PHYSICAL
 from steps.backups.status.backups import catalog_or_error
 from steps.clients.kube.pods import name_of
 from steps.cluster.locks.hold import interrupted_run
@@ -24,6 +26,7 @@ from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.model.options import resubmit
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import AWAITS_APPROVAL, Approval
+from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import gitops
 from steps.cluster.model.spec.innodbcluster import VERSION, release_of
@@ -128,6 +131,7 @@ class CheckUpgradeOutputs:
     goes_on: bool = parameter("Whether the upgrade should run. False for a dry run or if there is nothing to do.")
     summary: str = parameter("The upgrade plan, with its obstacles and rollback options.", is_global=True)
     git_change: str = parameter(gitops.OUTPUT_HELP, is_global=True, default="")
+    backup_method: str = parameter("Method of that backup: tiphys or physical.", default="tiphys")
 
 
 @dataclass(frozen=True)
@@ -178,7 +182,16 @@ def check_upgrade(options: CheckUpgradeOptions) -> CheckUpgradeOutputs:
         summary = approval.bind(f"{AWAITS_APPROVAL}\n{summary}", [*plan.scope(), plan.rehearsal])
         return CheckUpgradeOutputs(False, False, summary)
     approved_plan.require_covered(plan.scope())
-    return CheckUpgradeOutputs(plan.make_backup, True, summary)
+    method = _backup_method(with_declared(kube, resource))
+    return CheckUpgradeOutputs(plan.make_backup, True, summary, backup_method=method)
+
+
+def _backup_method(cluster: Cluster) -> str:
+    """Return the kind of the cluster's scheduled backups, which is a dump unless they are physical."""
+    with suppress(ValueError):  # check-cluster reports a malformed annotation.
+        if f"method={PHYSICAL}" in shlex.split(cluster.annotations.get("tiphys.dev/backup", "").lower()):
+            return PHYSICAL
+    return "tiphys"
 
 
 def _with_rehearsal(kube: Kube, plan: Plan, request: UpgradeRequest, options: CheckUpgradeOptions) -> Plan:
