@@ -365,7 +365,7 @@ class _RollingRestart:
             f"kubectl logs {server.pod} -c {SERVER_CONTAINER} -n {self._kube.namespace}."
         )
 
-    def _evict(self, server: ServerInstance, number: int) -> None:  # noqa: C901
+    def _evict(self, server: ServerInstance, number: int) -> None:
         """Request the eviction of a server's pod, and retry until the eviction is accepted."""
         deadline = now() + EVICTION_SECONDS
         is_blocked = False
@@ -392,13 +392,8 @@ class _RollingRestart:
                         f"Change the budget to allow one disruption, or {METHOD_SERVER_HINT}."
                     ) from error
             except Unreachable as error:
-                if "PodDisruptionBudget" not in str(error):
-                    raise
-                # Kubernetes responds with status 500 if more than one PodDisruptionBudget selects the pod.
-                raise Refused(
-                    f"{server.pod} was not restarted, because its pod cannot be evicted. {str(error).rstrip('.')}. "
-                    f"Delete all budgets but one, or {METHOD_SERVER_HINT}."
-                ) from error
+                _refuse_several_budgets(server.pod, error)
+                raise
             if reason := self._stop_reason():
                 raise VerdictAborted(
                     f"Stopped while a disruption budget blocked the eviction of {server.pod}: {reason}."
@@ -413,6 +408,15 @@ class _RollingRestart:
 
     def _unmet(self, snapshot: ClusterSnapshot, original: ServerInstance) -> str:
         return why_not_rejoined(snapshot, original, self._options.method, self._credentials)
+
+
+def _refuse_several_budgets(pod: str, error: Unreachable) -> None:
+    # Kubernetes responds with status 500 if more than one PodDisruptionBudget selects the pod.
+    if "PodDisruptionBudget" in str(error):
+        raise Refused(
+            f"{pod} was not restarted, because its pod cannot be evicted. {str(error).rstrip('.')}. "
+            f"Delete all budgets but one, or {METHOD_SERVER_HINT}."
+        ) from error
 
 
 def _describe_others(topology: Topology) -> str:
