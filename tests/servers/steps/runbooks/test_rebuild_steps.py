@@ -12,8 +12,9 @@ from steps.clients.mysql.connection import query
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
-from steps.cluster.model.unconfigured import REBUILT, unconfigured_servers
+from steps.cluster.model.unconfigured import REBUILT, unconfigured_annotation, unconfigured_servers
 from steps.cluster.operations.creation import cloned_servers
+from steps.cluster.state import member_progress
 from steps.cluster.state.facts import read_facts
 from steps.core.errors import Refused, StepError, TimedOut, VerdictFail
 from steps.orchestration.inspection.examine import examine
@@ -210,6 +211,22 @@ def test_pod_that_the_operator_left_offline_is_deleted_only_after_a_clone(kube, 
         with pytest.raises(TimedOut):
             rebuild(plan, seconds=2)
     assert deleted(kube) == [POD]
+
+
+@pytest.mark.parametrize("record", [REBUILT, None])
+def test_second_run_keeps_the_volume_only_during_the_clone_of_a_rebuild(kube, monkeypatch, record):
+    monkeypatch.setattr(survey, "operator_login", lambda _kube, _cluster, root: root)
+    kube.annotate("innodbclusters", "demo", {unconfigured_annotation(POD): record})
+    uid = kube.get(CLAIMS, CLAIM)["metadata"]["uid"]
+    assert preflight().claim_uid == uid
+    with monkeypatch.context() as patch:
+        patch.setattr(member_progress, "_STATE_SQL", "SELECT 'In Progress'")
+        patch.setattr(member_progress, "_STAGE_SQL", "SELECT 'FILE COPY', 1, 2")
+        plan = preflight()
+    assert ("keep the volume of demo-2" in plan.plan, plan.claim_uid != uid) == (bool(record), bool(record))
+    if record:
+        rebuild(plan, seconds=120)  # The clone has ended since the plan.
+        assert deleted(kube) == [] and unconfigured_servers(kube.cluster("demo")) == {}
 
 
 def test_new_claim_with_the_old_data_fails(kube, monkeypatch):
