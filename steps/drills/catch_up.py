@@ -27,8 +27,8 @@ class CatchUp:
     def has_stalled(self) -> bool:
         return self._wait.expired
 
-    def observe(self, topology: Topology) -> None:
-        if topology.primary is None or now() < self._next_reading:
+    def observe(self, topology: Topology | None) -> None:
+        if topology is None or topology.primary is None or now() < self._next_reading:
             return
         primary = replace(topology.primary, address=self._address_of(topology.primary.pod))
         for member in topology.members:

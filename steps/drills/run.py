@@ -372,8 +372,8 @@ class Drill:
                 and now - recovered_at >= self._parameters.settle_seconds + self._application_grace(now)
             ):
                 return self._end("recovered", "the group was fully ONLINE and writes succeeded")
-            if is_serving and not has_recovered:
-                catch_up.observe(self._snapshots[-1].topology)
+            # Only a cluster that serves writes is read, because a slow reading would delay the abort limits.
+            catch_up.observe(self._snapshots[-1].topology if is_serving else None)
             is_extended = may_extend and not catch_up.has_stalled
             if recovered_at is None and now >= timeout_at and not is_extended:
                 return self._end("timeout", self._describe_timeout(target, catch_up))

@@ -143,7 +143,9 @@ class _Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
         if is_preflight and survey.is_still_cloning(self.kube, facts, self.credentials):
             return Plan(
                 found=_Found(pod=pod, facts=replace(facts, claim_uid=_NO_CLAIM, silence="", errant={})),
-                actions=[f"keep the volume of {pod}, wait for the clone that an earlier run began, and check the result"],
+                actions=[
+                    f"keep the volume of {pod}, wait for the clone that an earlier run began, and check the result"
+                ],
                 refusals=list(facts.obstacles),
             )
         facts = survey.with_comparisons(self.kube, facts, self.credentials)

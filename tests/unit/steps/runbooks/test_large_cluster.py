@@ -2,6 +2,7 @@
 
 import json
 from contextlib import nullcontext
+from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
 from unittest.mock import MagicMock, Mock
@@ -12,6 +13,7 @@ from steps.backups.restoring import cloning
 from steps.cluster.locks import hold
 from steps.cluster.operations.restarts import rejoin, restart
 from steps.cluster.operations.restarts.restart_plan import RestartOptions, ServerInstance
+from steps.cluster.state.operator.pending_work import PendingWork
 from steps.core import polling
 from steps.core.errors import StepError, TimedOut
 from steps.core.runbook import declarations
@@ -23,7 +25,7 @@ from steps.runbooks.scale_cluster import step as scale
 from steps.runbooks.scale_cluster.plan import Action
 from tests.help.cluster.large_cluster import CLONE_SECONDS, POD, ROOT, LargeCluster, MinuteClock
 from tests.help.workflows.rendered_templates import manifests
-from workflows.building.overrides import NO_DEADLINE_SECONDS
+from workflows.building.overrides import NO_DEADLINE_SECONDS, NO_TIMEOUT
 
 TARGET = {"namespace": "tiphys", "cluster": "demo", "workflow": "run-1"}
 HOUR = 3600
@@ -163,6 +165,7 @@ def test_wait_lasts_while_the_member_advances(runbook, monkeypatch, capsys):
     assert halfway["eta_seconds"] == pytest.approx(5000, rel=0.05)
 
 
+@pytest.mark.quick_cases("scale-cluster-5400.0", "rolling-restart-5400.0")
 @pytest.mark.parametrize("freezes_at", [1.5 * HOUR, 2.5 * HOUR])
 @pytest.mark.parametrize("runbook", JOINING)
 def test_wait_ends_soon_after_the_member_freezes(runbook, monkeypatch, freezes_at):
@@ -171,6 +174,7 @@ def test_wait_ends_soon_after_the_member_freezes(runbook, monkeypatch, freezes_a
     assert polling.now() - freezes_at == pytest.approx(WAITS[runbook][1], abs=POLLS)
 
 
+@pytest.mark.quick_cases("rolling-restart")
 @pytest.mark.parametrize("runbook", JOINING)
 def test_member_that_falls_further_behind_is_given_up(runbook, monkeypatch):
     with pytest.raises(StepError, match=r"backlog has grown.*reduce the writes|is not catching up"):
@@ -178,6 +182,7 @@ def test_member_that_falls_further_behind_is_given_up(runbook, monkeypatch):
     assert polling.now() < CLONE_SECONDS + WAITS[runbook][1] + 2 * POLLS
 
 
+@pytest.mark.quick_cases("scale-cluster")
 @pytest.mark.parametrize("runbook", CLONING)
 def test_clone_that_restarts_in_a_loop_is_given_up(runbook, monkeypatch):
     with pytest.raises(TimedOut, match=r"after \d+ restarts.*free space"):
@@ -194,6 +199,16 @@ def test_given_timeout_limits_the_total_time(runbook, monkeypatch):
     assert polling.now() == pytest.approx(1800, abs=POLLS)
 
 
+@pytest.mark.parametrize(("kind", "is_refused"), [("configure-server", False), ("add-server", True)])
+def test_second_scale_up_accepts_that_the_operator_is_adding_its_server(monkeypatch, kind, is_refused):
+    monkeypatch.setattr(scale.removal, "check", lambda *_: Mock(refusals=[]))
+    cluster = LargeCluster(clones=True)
+    change = connected(scale._ScaleCluster(scale.ScaleClusterOptions(**TARGET)), cluster)
+    change.snapshot = replace(cluster.snapshot(), pending=PendingWork(unfinished=(POD,)))
+    scaling = scale.Scaling((Action(kind, 3, POD), Action("add-server", 4, "demo-3")))
+    assert bool(change._refusals(Mock(), scaling)) == is_refused
+
+
 def test_drill_does_not_wait_longer_for_a_lost_member(monkeypatch):
     with pytest.raises(TimedOut, match="within 180 s.*a server has not returned to the group"):
         run("failover-drill", monkeypatch, freezes_at=0)
@@ -205,7 +220,7 @@ def test_template_sets_no_limit_on_the_wait(runbook):
     spec = manifests("WorkflowTemplate")[runbook]["spec"]
     steps = [each for each in spec["templates"] if each["name"] in declarations()[runbook].disruptions]
     waiting = [each for each in steps if each["name"] != "drill-undo"]
-    assert waiting and not any("timeout" in each for each in waiting)
+    assert {each["timeout"] for each in waiting} == {NO_TIMEOUT}
     assert {int(each["activeDeadlineSeconds"]) for each in [spec, *waiting]} == {NO_DEADLINE_SECONDS}
     defaults = {each["name"]: each.get("value") for each in spec["arguments"]["parameters"]}
     # In create-standby and resize-storage, timeout-seconds limits the wait for the follower or the volumes.
