@@ -72,8 +72,8 @@ spec:
           - keep
         value: keep
       - name: timeout-seconds
-        description: Seconds to wait until all members are ONLINE and all Routers are ready.
-        value: "600"
+        description: Seconds to wait until all members are ONLINE and all Routers are ready. If empty, the wait ends after 600 s without progress.
+        value: ''
       - name: join-guard
         description: Whether members that rejoin are protected from a MySQL bug that makes them diverge. With keep, an existing cluster keeps its setting, and a new cluster is guarded.
         enum:
@@ -1122,7 +1122,7 @@ spec:
           - name: binlogs
             value: keep
           - name: timeout-seconds
-            value: "600"
+            value: ''
           - name: join-guard
             value: keep
           - name: cpu

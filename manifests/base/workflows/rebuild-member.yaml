@@ -34,8 +34,8 @@ spec:
           - "false"
         value: "false"
       - name: timeout-seconds
-        description: Timeout in seconds for the old server to stop and for the new one to copy the data and catch up.
-        value: "3600"
+        description: Timeout in seconds for the old server to stop and for the new one to copy the data and catch up. If empty, the wait ends after 3600 s without progress.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: rebuild
@@ -842,7 +842,7 @@ spec:
           - name: dry-run
             value: "false"
           - name: timeout-seconds
-            value: "3600"
+            value: ''
       outputs:
         parameters:
           - name: run

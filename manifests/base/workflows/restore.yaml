@@ -135,8 +135,8 @@ spec:
           - keep
         value: keep
       - name: timeout-seconds
-        description: 'New cluster: seconds to wait until all members are ONLINE and all Routers are ready.'
-        value: "600"
+        description: 'New cluster: seconds to wait until all members are ONLINE and all Routers are ready. If empty, the wait ends after 600 s without progress.'
+        value: ''
       - name: join-guard
         description: 'New cluster: whether members that rejoin are protected from a MySQL bug that makes them diverge. With keep, an existing cluster keeps its setting, and a new cluster is guarded.'
         enum:
@@ -2905,7 +2905,7 @@ spec:
           - name: binlogs
             value: keep
           - name: timeout-seconds
-            value: "600"
+            value: ''
           - name: join-guard
             value: keep
           - name: clone

@@ -35,7 +35,7 @@ spec:
         description: Skip members that were restarted at or after this time. To resume a failed run, pass the since output of that run. If empty, all members are restarted.
         value: ''
       - name: member-timeout-seconds
-        description: Timeout in seconds for one member to shut down, start and catch up. 0 means the pod's grace period plus 600 s.
+        description: Timeout in seconds for one member to shut down, start and catch up. With 0, the wait ends if there is no progress for the pod's grace period plus 600 s.
         value: "0"
       - name: measure
         description: Run test clients that write through the Router during the restart, to measure write downtime and detect lost writes.

@@ -29,7 +29,7 @@ spec:
         description: Variables to set, as name=value pairs on separate lines or separated by semicolons or commas, or as a my.cnf fragment. name=DEFAULT removes a setting. If empty, the run corrects any differences from spec.mycnf on the members and in the ConfigMap.
         value: ''
       - name: member-timeout-seconds
-        description: Timeout in seconds for one member to restart for a static setting. 0 means the pod's grace period plus 600 s.
+        description: Timeout in seconds for one member to restart for a static setting. With 0, the wait ends if there is no progress for the pod's grace period plus 600 s.
         value: "0"
       - name: allow-outage
         description: Allow restarts in a cluster of one or two servers. With one server, the database is down during the restart. With two, it is down if either server fails during a restart.

@@ -65,7 +65,7 @@ spec:
           - "false"
         value: "false"
       - name: member-timeout-seconds
-        description: Timeout in seconds for one member to shut down, start and catch up. 0 means the pod's grace period plus 600 s.
+        description: Timeout in seconds for one member to shut down, start and catch up. With 0, the wait ends if there is no progress for the pod's grace period plus 600 s.
         value: "0"
       - name: transaction-seconds
         description: 'Switchover: seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.'
@@ -413,6 +413,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: backup-method
+            description: 'Method of that backup: tiphys or physical.'
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/backup-method
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -1134,6 +1139,83 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "60m"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: release-donor
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
+          - "--namespace={{workflow.namespace}}"
+        command:
+          - step
+          - release-donor
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.9.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
+        image: ghcr.io/tiphys/step:0.9.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+      outputs:
+        parameters:
+          - name: ended
+            description: Number of sessions that were ended.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/ended
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
+      timeout: "5m"
     - name: afterwards
       steps:
         - - name: roll-back
@@ -1148,6 +1230,13 @@ spec:
               failed: true
             template: drill-undo
             when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
+        - - name: release-donor
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+            template: release-donor
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded && {{workflow.parameters.make-backup}} == true'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -1349,7 +1438,7 @@ spec:
                 - name: parallel
                   value: "4"
                 - name: method
-                  value: tiphys
+                  value: '{{steps.check-upgrade.outputs.parameters.backup-method}}'
                 - name: server
                   value: ''
                 - name: rate-limit

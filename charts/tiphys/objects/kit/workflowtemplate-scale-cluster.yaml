@@ -49,8 +49,8 @@ spec:
           - "false"
         value: "false"
       - name: timeout-seconds
-        description: Seconds to wait for each server that is added or removed.
-        value: "900"
+        description: Seconds to wait for each server that is added or removed. If empty, the wait ends after 900 s without progress.
+        value: ''
       - name: transaction-seconds
         description: 'Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile. If empty, no session is ended: the run waits, and is then refused.'
         value: ''
@@ -915,7 +915,7 @@ spec:
           - name: dry-run
             value: "false"
           - name: timeout-seconds
-            value: "900"
+            value: ''
           - name: transaction-seconds
             value: ''
           - name: accept

@@ -40,7 +40,7 @@ spec:
         description: Seconds that a new pod may wait for a node before the change is rolled back.
         value: "300"
       - name: member-timeout-seconds
-        description: Timeout in seconds for one member to shut down, start and catch up. 0 means the pod's grace period plus 600 s.
+        description: Timeout in seconds for one member to shut down, start and catch up. With 0, the wait ends if there is no progress for the pod's grace period plus 600 s.
         value: "0"
       - name: measure
         description: Run test clients that write through the Router, to measure write downtime and detect lost writes.

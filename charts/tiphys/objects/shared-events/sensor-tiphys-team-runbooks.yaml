@@ -456,7 +456,7 @@ spec:
             {name='routers',kind='integer',may_be_empty=true,least=0,most=9,default='',spelling='number'},
             {name='version',kind='text',may_be_empty=true,default='',spelling='version',text=t[3]},
             {name='storage',kind='text',default='5Gi',spelling='size',text=t[4]},
-            {name='timeout-seconds',kind='integer',least=10,most=7200,default='600',spelling='seconds'},
+            {name='timeout-seconds',kind='integer',may_be_empty=true,least=10,most=7200,default='',spelling='seconds'},
             {name='cpu',kind='text',may_be_empty=true,default='',text=t[5]},
             {name='memory',kind='text',may_be_empty=true,default='',spelling='size',text=t[6]},
             {name='storage-class',kind='text',may_be_empty=true,default='',text=t[7]},
@@ -517,7 +517,6 @@ spec:
             {name='member-timeout-seconds',kind='integer',least=0,most=7200,default='0',spelling='seconds'},
             {name='measure',kind='boolean',allowed={'true','false'},default='true',spelling='boolean'},
             {name='delete-claims',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
-            {name='timeout-seconds',kind='integer',least=10,most=7200,default='900',spelling='seconds'},
             {name='mode',kind='enum',required=true,allowed={'multi-primary','single-primary'},spelling='choice'},
             {name='primary',kind='text',may_be_empty=true,default='',text=t[2]},
             {name='lifetime',kind='text',may_be_empty=true,default='',spelling='duration',text=t[10]},
@@ -551,12 +550,12 @@ spec:
             ['recover-table']={r[1],r[53],r[54],r[55],r[56],r[57],r[58],r[19],priority=10,expires=true},
             ['restore']={r[1],r[59],r[60],r[61],r[62],r[63],r[64],r[65],r[2],r[66],r[54],r[55],r[56],r[57],r[67],r[68],r[12],r[13],r[14],r[69],r[19],r[15],r[16],r[17],r[18],priority=10,expires=true},
             ['rolling-restart']={r[1],r[70],r[71],r[72],r[73],r[19],expires=true},
-            ['scale-cluster']={r[1],r[10],r[11],r[74],r[19],r[75],expires=true},
+            ['scale-cluster']={r[1],r[10],r[11],r[74],r[19],r[14],expires=true},
             ['set-config']={r[1],r[72],r[19],expires=true},
-            ['set-topology']={r[1],r[76],r[77],r[78],r[79],r[19],expires=true},
-            ['switch-primary']={r[1],r[80],r[73],r[81],r[82],r[19],r[83],r[84],priority=10,expires=true},
-            ['upgrade-cluster']={r[1],r[85],r[86],r[73],r[19],r[72],expires=true},
-            ['verify-backup']={r[1],r[58],r[87],r[88],r[89],r[90],r[91],r[92],r[2],r[93],r[94],r[95],r[5]}}
+            ['set-topology']={r[1],r[75],r[76],r[77],r[78],r[19],expires=true},
+            ['switch-primary']={r[1],r[79],r[73],r[80],r[81],r[19],r[82],r[83],priority=10,expires=true},
+            ['upgrade-cluster']={r[1],r[84],r[85],r[73],r[19],r[72],expires=true},
+            ['verify-backup']={r[1],r[58],r[86],r[87],r[88],r[89],r[90],r[91],r[2],r[92],r[93],r[94],r[5]}}
             return own, function(name) return ({})[name] end
       resources:
         limits:
