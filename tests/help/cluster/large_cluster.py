@@ -31,6 +31,7 @@ class MinuteClock(polling.Clock):
 
     def sleep(self, seconds):
         self.seconds += 60
+        assert self.seconds < 12 * 3600, "the wait does not end"
 
 
 class LargeCluster:

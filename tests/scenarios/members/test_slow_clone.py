@@ -7,6 +7,7 @@ import json
 import os
 import signal
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -25,10 +26,10 @@ from tests.help.waiting import eventually
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(2400)]
 
 NAME, POD = "slow", "slow-2"
-STALL_SECONDS = int(os.environ.get("TIPHYS_SOAK_STALL_SECONDS", "90"))
+STALL_SECONDS = 60
 """It must cover the start of a new server."""
-MEBIBYTES = max(260, 3 * STALL_SECONDS)
-"""At 1 MiB/s. The local operator clones only if there are more than 256 MiB."""
+MEBIBYTES = 600
+"""More than a clone copies before its limit is lifted. The limit takes effect only after an initial burst."""
 COPIED_SQL = "SELECT data FROM performance_schema.clone_progress WHERE stage = 'FILE COPY' AND state = 'In Progress'"
 
 
@@ -42,7 +43,7 @@ def sql(platform, pod, *statements):
 @pytest.fixture(scope="module")
 def cluster(platform):
     """Two servers with data, and a limit of 1 MiB/s on clones."""
-    settings = "loose_clone_max_data_bandwidth=1;innodb_flush_log_at_trx_commit=0;sync_binlog=0"
+    settings = "loose_clone_max_data_bandwidth=1;loose_clone_buffer_size=1048576;loose_clone_max_concurrency=1"
     platform.succeeds("deploy-cluster", cluster=NAME, servers=2, routers=0, join_guard="off", mycnf=settings)
     create = "CREATE TABLE big.t (id INT AUTO_INCREMENT PRIMARY KEY, data LONGBLOB)"
     insert = "INSERT INTO big.t (data) VALUES (REPEAT('x', 1 << 20))"
@@ -54,13 +55,13 @@ def cluster(platform):
 
 @contextmanager
 def frozen_clone(platform):
-    """Stop the new server's process once it has copied some data, and let it continue after the block."""
+    """Stop the new server's process 20 s into its clone, and let it continue after the block."""
     frozen = {}
 
     def freeze(stopped):
         while not frozen and not stopped.wait(2):
             with suppress(StepError, KeyError):
-                if any(copied > 15 << 20 for (copied,) in sql(platform, POD, COPIED_SQL)):
+                if sql(platform, POD, COPIED_SQL) and not stopped.wait(20):
                     [(pid_file,)] = sql(platform, POD, "SELECT @@pid_file")
                     frozen.update(pid=int(Path(pid_file).read_text()), at=polling.now())
                     os.kill(frozen["pid"], signal.SIGSTOP)
@@ -71,6 +72,14 @@ def frozen_clone(platform):
     finally:
         if frozen:
             os.kill(frozen["pid"], signal.SIGCONT)
+
+
+def lift_limit(platform, seconds, stopped):
+    stopped.wait(seconds)
+    while not stopped.wait(1):
+        with suppress(StepError, KeyError):
+            if sql(platform, POD, COPIED_SQL):
+                sql(platform, POD, "SET GLOBAL clone_max_data_bandwidth = 0")
 
 
 def scale_up(workflow):
@@ -89,7 +98,8 @@ def test_frozen_clone_ends_the_run_and_a_second_run_completes_it(platform, clust
     monkeypatch.setattr(scale, "STALL_SECONDS", STALL_SECONDS)
     monkeypatch.setattr(rebuild, "STALL_SECONDS", STALL_SECONDS)
     if run is rebuild_member and platform.kube.cluster(NAME).server_count < 3:
-        scale_up("preparation")
+        with in_background(partial(lift_limit, platform, 0)):
+            scale_up("preparation")
     with frozen_clone(platform) as frozen, pytest.raises(TimedOut, match="no progress.*FILE COPY") as stalled:
         run("first")
     stalled_seconds = polling.now() - frozen["at"]
@@ -98,13 +108,14 @@ def test_frozen_clone_ends_the_run_and_a_second_run_completes_it(platform, clust
     capsys.readouterr()
 
     started = polling.now()
-    run("second")
+    with in_background(partial(lift_limit, platform, 3 * STALL_SECONDS)):
+        run("second")
     assert topology(platform, NAME).is_whole
     assert sql(platform, POD, "SELECT COUNT(*) FROM big.t") == [(MEBIBYTES,)]
     assert platform.kube.get("persistentvolumeclaims", f"datadir-{POD}")["metadata"]["uid"] == claim
     lines = [json.loads(line) for line in capsys.readouterr().err.splitlines() if '"progress-reported"' in line]
     reports = [each for each in lines if "FILE COPY" in each["what"] and each["eta_seconds"]]
-    assert len(reports) > 5 and reports[0]["percent"] < 50 < reports[-1]["percent"]
+    assert len({each["percent"] for each in reports}) > 10
     with capsys.disabled():
         print(f"\n{stalled.value}\nIt failed {stalled_seconds:.0f} s after the freeze.")
         print(f"The second run took {polling.now() - started:.0f} s. {reports[len(reports) // 2]}")
