@@ -26,7 +26,7 @@ from tests.help.waiting import eventually
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(2400)]
 
 NAME, POD = "slow", "slow-2"
-STALL_SECONDS = 60
+STALL_SECONDS = 45
 """It must cover the start of a new server."""
 MEBIBYTES = 600
 """More than a clone copies before its limit is lifted. The limit takes effect only after an initial burst."""
@@ -55,13 +55,13 @@ def cluster(platform):
 
 @contextmanager
 def frozen_clone(platform):
-    """Stop the new server's process 20 s into its clone, and let it continue after the block."""
+    """Stop the new server's process once a clone has run for 16 s, and let it continue after the block."""
     frozen = {}
 
     def freeze(stopped):
         while not frozen and not stopped.wait(2):
             with suppress(StepError, KeyError):
-                if sql(platform, POD, COPIED_SQL) and not stopped.wait(20):
+                if all(sql(platform, POD, COPIED_SQL) and not stopped.wait(2) for _ in range(8)):
                     [(pid_file,)] = sql(platform, POD, "SELECT @@pid_file")
                     frozen.update(pid=int(Path(pid_file).read_text()), at=polling.now())
                     os.kill(frozen["pid"], signal.SIGSTOP)
