@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 
+from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
@@ -99,7 +101,9 @@ def is_still_cloning(kube: Kube, facts: Facts, credentials: Credentials) -> bool
     address = server_addresses(kube.servers(cluster)).get(facts.pod)
     if not (is_unfinished and address and facts.donor) or facts.claim_deleted:
         return False
-    return read_progress(facts.pod, address, None, operator_login(kube, cluster, credentials)) is not None
+    with suppress(NotFound):  # Without the operator's account, no clone can have started.
+        return read_progress(facts.pod, address, None, operator_login(kube, cluster, credentials)) is not None
+    return False
 
 
 def missing_on(primary: Member, gtids: GtidSet, credentials: Credentials) -> GtidSet:
