@@ -26,7 +26,7 @@ from tests.help.waiting import eventually
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(2400)]
 
 NAME, POD = "slow", "slow-2"
-STALL_SECONDS = 45
+STALL_SECONDS = 60
 """It must cover the start of a new server."""
 MEBIBYTES = 600
 """More than a clone copies before its limit is lifted. The limit takes effect only after an initial burst."""
@@ -100,7 +100,7 @@ def test_frozen_clone_ends_the_run_and_a_second_run_completes_it(platform, clust
     if run is rebuild_member and platform.kube.cluster(NAME).server_count < 3:
         with in_background(partial(lift_limit, platform, 0)):
             scale_up("preparation")
-    with frozen_clone(platform) as frozen, pytest.raises(TimedOut, match="no progress.*FILE COPY") as stalled:
+    with frozen_clone(platform) as frozen, pytest.raises(TimedOut, match="(?s)no progress.*FILE COPY") as stalled:
         run("first")
     stalled_seconds = polling.now() - frozen["at"]
     claim = platform.kube.get("persistentvolumeclaims", f"datadir-{POD}")["metadata"]["uid"]
