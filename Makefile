@@ -129,6 +129,8 @@ bench: setup ## Run each benchmark that starts its own servers, at a small size
 	python bench/mirror_presence.py --pieces 1000
 	python bench/binlog_archive.py --transactions 1000 --rounds 1
 	python bench/busy_dump.py --dumps 1
+	python bench/fleet_check.py --clusters 2 --pieces 900
+	python bench/api_at_rest.py
 	python bench/binlog_replay.py --transactions 500 --rounds 1
 	python bench/recover_table.py --transactions 2000 --rounds 1
 	python bench/recent_commits.py --megabytes 20
