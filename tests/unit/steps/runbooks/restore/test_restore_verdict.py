@@ -30,6 +30,8 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
         ),
         "step.Bucket.from_environment": None,
         "request.resolve": resolved,
+        "choice.read_plan": None,
+        "step.check_space": [],
         "step.restore_from": MISSING,
     }.items():
         monkeypatch.setattr(f"steps.runbooks.restore.{name}", lambda *_, value=value, **__: value)
