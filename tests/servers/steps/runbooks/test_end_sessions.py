@@ -2,6 +2,7 @@
 
 import json
 import shlex
+import time
 from contextlib import closing
 from dataclasses import replace
 
@@ -13,6 +14,7 @@ from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, query
 from steps.cluster.health.stalls import findings, waits
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.state.activity import row_locks
+from steps.cluster.state.activity.read import POLL_SECONDS
 from steps.core import advice
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.threads import start_daemon
@@ -198,6 +200,7 @@ def test_name_from_before_a_restart_ends_nothing(sessions, primary, monkeypatch)
 @pytest.mark.variation
 def test_real_run_with_only_an_id_is_refused_with_the_complete_run(sessions, primary):
     connection = sessions.hold(primary, *WRITE)
+    time.sleep(POLL_SECONDS)  # Otherwise, InnoDB may repeat the transactions that the previous test has read.
     with pytest.raises(Refused, match="complete names") as refused:
         end({"sessions": f" Demo-0:{connection.connection_id}, "})
     assert connection.is_connected()
