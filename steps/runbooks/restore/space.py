@@ -29,7 +29,7 @@ _EXPANSION = 2
 
 
 def storage_warning(plan: RestorePlan, cluster: Cluster) -> str:
-    """Return a warning if a planned cluster's claims are small. It is no refusal, because a volume may be larger."""
+    """Return a warning if a planned cluster's claims are small. A volume may be larger, so this never refuses."""
     needed = _EXPANSION * plan.data_bytes
     storage = size_in_spec(cluster)
     if not storage or needed <= amount(storage):
