@@ -155,7 +155,7 @@ def missing_primary(topology: Topology) -> str:
 
 
 def read_settled_cluster(
-    kube: Kube, cluster: str, credentials: Credentials, *, seconds: float = OPERATOR_SECONDS
+    kube: Kube, cluster: str, credentials: Credentials, *, seconds: float = OPERATOR_SECONDS, is_new: bool = False
 ) -> ClusterSnapshot:
     """Wait until no failover is in progress and the operator has set up all servers, then return a snapshot.
 
@@ -163,6 +163,7 @@ def read_settled_cluster(
 
     Args:
         seconds: Maximum wait. A timeout is not an error, so check the snapshot's `pending` and `topology`.
+        is_new: Whether the group has only just been created.
     """
     logged: list[str] = []
     attempts = poll(seconds, interval=0.5)
@@ -173,7 +174,9 @@ def read_settled_cluster(
             goal, limit, reasons = "the failover has finished", min(seconds, FAILOVER_SECONDS), [missing]
         elif snapshot.pending.error:
             limit = min(seconds, METADATA_SECONDS)
-        if not reasons or snapshot.pending.primary_unregistered or attempts.elapsed >= limit:
+        # The first server of a new cluster is the primary before it is registered. Later, that state does not end.
+        is_stuck = snapshot.pending.primary_unregistered and not is_new
+        if not reasons or is_stuck or attempts.elapsed >= limit:
             break
         if reasons != logged:
             log("condition-unmet", goal=f"{cluster}: {goal}", missing="; ".join(reasons))

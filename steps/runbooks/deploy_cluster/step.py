@@ -288,7 +288,8 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             raise rejection_error(kube, self.resource) from error
         if self.ready.pending.reasons():  # A member is ONLINE before the operator has added it to the metadata.
             seconds = min(OPERATOR_SECONDS, self._deadline(found) - now())
-            read_settled_cluster(kube, cluster, self.credentials, seconds=seconds)
+            is_new = found.existing is None or not found.existing.is_initialized
+            read_settled_cluster(kube, cluster, self.credentials, seconds=seconds, is_new=is_new)
         for pod in unconfigured_servers(self.ready.cluster):
             configure_server(kube, self.ready.topology, pod, self.credentials)
 

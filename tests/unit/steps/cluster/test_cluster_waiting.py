@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -13,6 +14,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state import waiting
+from steps.cluster.state.operator.pending_work import PendingWork
 from steps.cluster.state.topology import Member, View, majority_topology
 from steps.cluster.state.waiting import ClusterSnapshot, wait_until
 from steps.core.errors import TimedOut
@@ -83,6 +85,16 @@ def test_wait_for_a_primary_is_limited_to_the_failover_time(monkeypatch, snapsho
     found = waiting.read_settled_cluster(cast(Kube, None), "demo", Credentials("root", "x"))
     assert found.topology.primary is None
     assert fast_clock.skipped <= waiting.FAILOVER_SECONDS + 1
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+def test_unregistered_primary_is_awaited_only_in_a_new_cluster(monkeypatch, is_new, fast_clock) -> None:
+    registered = group("ONLINE")
+    snapshots = iter([replace(registered, pending=PendingWork(("demo-0",), primary_unregistered=True)), registered])
+    monkeypatch.setattr(waiting, "read_cluster", lambda *_: next(snapshots))
+    monkeypatch.setattr(waiting, "cluster_set_of", lambda *_: None)
+    found = waiting.read_settled_cluster(cast(Kube, None), "demo", Credentials("root", "x"), is_new=is_new)
+    assert found.pending.primary_unregistered != is_new
 
 
 def test_crash_loop_ends_the_wait_only_for_a_new_cluster(fast_clock) -> None:
