@@ -266,7 +266,8 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
         """
         kube, cluster, credentials = self.kube, self.cluster, self.credentials
         pod, delete_claims = action.pod, self.options.delete_claims
-        data = removal.check(read_settled_cluster(kube, cluster, credentials), [pod], credentials, delete_claims)
+        settled = read_settled_cluster(kube, cluster, credentials)
+        data = removal.check(settled, [pod], credentials, delete_claims)
         if data.refusals or (delete_claims and pod not in data.held):
             reasons = "; ".join(data.refusals) or "the group has lost its quorum; run check-cluster"
             raise Refused(f"{cluster}: stopped before the action '{action}': {reasons}.")
@@ -281,6 +282,8 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
                 deadline=now() + self.seconds,
                 advice=f"{pod} was not removed. Run check-cluster, and run {NAME} again when the members have caught "
                 "up.",
+                joining=settled.topology.online_pods - {pod},
+                stall_seconds=self.stall_seconds,
             )
             uid = _claim_uids(kube).get(claim_of(pod))
         kube.annotate(CLUSTERS, cluster, {removal.checked_annotation(pod): uid})

@@ -190,6 +190,20 @@ def test_clone_that_restarts_in_a_loop_is_given_up(runbook, monkeypatch):
     assert 6 * HOUR < polling.now() < 7 * HOUR + POLLS
 
 
+@pytest.mark.parametrize("freezes", [False, True])
+def test_scale_down_waits_while_the_remaining_members_catch_up(monkeypatch, freezes):
+    cluster = LargeCluster(clones=False, **({"freezes_at": HOUR} if freezes else {})).install(monkeypatch)
+    topology = Mock(online_pods={"demo-0", "demo-1", POD})
+    monkeypatch.setattr(scale, "read_settled_cluster", lambda *_: Mock(topology=topology))
+    monkeypatch.setattr(scale, "_claim_uids", lambda _: {})
+    monkeypatch.setattr(scale.removal, "check", lambda *_: Mock(refusals=[], held={"demo-1": None}))
+    monkeypatch.setattr(scale.removal, "lagging", lambda *_: "" if cluster.state == "ONLINE" else "behind")
+    change = connected(scale._ScaleCluster(scale.ScaleClusterOptions(**TARGET)), cluster)
+    with pytest.raises(TimedOut, match="demo-1 was not removed") if freezes else nullcontext():
+        change._secure_data(Action("remove-server", 2, "demo-1"))
+    assert polling.now() > HOUR
+
+
 @pytest.mark.parametrize(
     "runbook", ["deploy-cluster", "failover-drill", "rebuild-member", "rolling-restart", "scale-cluster"]
 )
