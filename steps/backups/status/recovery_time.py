@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from contextlib import suppress
 from datetime import timedelta
 
@@ -11,6 +10,7 @@ from steps.backups.catalog.listing import Catalog
 from steps.backups.status.backups import BackupStatus
 from steps.backups.status.binlog_checks import Archiving
 from steps.cluster.health.finding import OK, WARNING, Finding
+from steps.cluster.model.policy.annotation_values import annotation_values
 from steps.cluster.model.policy.declaration import BACKUP_SCHEDULE, DOMAIN
 from steps.cluster.model.resource import Cluster
 from steps.core.advice import Advice, manual
@@ -49,9 +49,8 @@ def estimate_to_present(
 
 def max_rto_of(cluster: Cluster) -> int | None:
     """Return the `max-rto` of the cluster's weekly verification. The check of the schedules reports an invalid one."""
+    parameters = annotation_values(cluster.annotations, _VERIFY_ANNOTATION)
     with suppress(ValueError):
-        words = shlex.split(cluster.annotations.get(_VERIFY_ANNOTATION) or "")
-        parameters = dict(word.partition("=")[::2] for word in words)
         return duration_seconds(normalize("duration", parameters.get("max-rto", "")))
     return None
 

@@ -5,7 +5,6 @@ A backup may run between the two steps, so check-upgrade asks for the approval i
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -25,6 +24,7 @@ from steps.cluster.model.operator.images import resume_updates, tags
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.model.options import resubmit
 from steps.cluster.model.policy import approved_plan
+from steps.cluster.model.policy.annotation_values import annotation_values
 from steps.cluster.model.policy.approval import AWAITS_APPROVAL, Approval
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.resource import Cluster
@@ -188,10 +188,8 @@ def check_upgrade(options: CheckUpgradeOptions) -> CheckUpgradeOutputs:
 
 def _backup_method(cluster: Cluster) -> str:
     """Return the kind of the cluster's scheduled backups, which is a dump unless they are physical."""
-    with suppress(ValueError):  # check-cluster reports a malformed annotation.
-        if f"method={PHYSICAL}" in shlex.split(cluster.annotations.get("tiphys.dev/backup", "").lower()):
-            return PHYSICAL
-    return "tiphys"
+    method = annotation_values(cluster.annotations, "tiphys.dev/backup").get("method", "")
+    return PHYSICAL if method.lower() == PHYSICAL else "tiphys"
 
 
 def _with_rehearsal(kube: Kube, plan: Plan, request: UpgradeRequest, options: CheckUpgradeOptions) -> Plan:

@@ -1,7 +1,8 @@
 """The annotation that declares a mirror of a cluster's backups."""
 
-import shlex
 from collections.abc import Mapping
+
+from steps.cluster.model.policy.annotation_values import annotation_values
 
 MIRROR = "mirror-backups"
 MIRROR_ANNOTATION = f"tiphys.dev/{MIRROR}"
@@ -9,9 +10,4 @@ MIRROR_ANNOTATION = f"tiphys.dev/{MIRROR}"
 
 def declared_mirror(annotations: Mapping[str, str]) -> dict[str, str]:
     """Return the mirror's parameters without validating them. The result is empty only if none is declared."""
-    text = annotations.get(MIRROR_ANNOTATION) or ""
-    try:
-        words = shlex.split(text)
-    except ValueError:
-        words = text.split()
-    return {name: value for name, _, value in (word.partition("=") for word in words)}
+    return annotation_values(annotations, MIRROR_ANNOTATION)
