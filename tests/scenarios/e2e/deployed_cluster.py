@@ -18,8 +18,8 @@ class DeployedCluster(Subject):
         self.version = version
         self.deployment = None
 
-    def deploy(self, servers=3, routers=2, pod_spec=None):
-        self._deploy({"podSpec": pod_spec} if pod_spec else {}, servers=servers, routers=routers, storage="2Gi")
+    def deploy(self, servers=3, routers=2, pod_spec=None, storage="2Gi"):
+        self._deploy({"podSpec": pod_spec} if pod_spec else {}, servers=servers, routers=routers, storage=storage)
 
     def deploy_sized_from_webhook(self):
         self._deploy(spec_fragment({"requests": {"cpu": "250m"}, "limits": {"memory": "2Gi"}}), routers=1)

@@ -4,6 +4,7 @@ from importlib.metadata import version
 
 import pytest
 
+from steps.clients.kube.workflows import suspended_nodes
 from tests.help.e2e.kubernetes_platform import own_namespace
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.shop_writers import TABLES
@@ -40,3 +41,18 @@ def test_upgrade_of_tiphys_while_an_archiver_runs(platform, options):
         cluster.shop.wait_for_writes()
     cluster.shop.wait_until_archived()
     cluster.shop.check_recovery(TABLES, until="latest", like=cluster.name)
+
+
+def test_run_of_the_previous_release_is_approved_after_the_upgrade(platform, options):
+    platform.install(options.previous)
+    cluster = DeployedCluster(platform, options, options.versions[-1])
+    cluster.deploy(servers=1, routers=0)
+    platform.kube.label("innodbclusters", cluster.name, {"tiphys.dev/protected": "on"})
+    name = platform.submit("scale-cluster", cluster=cluster.name, routers=1)
+    wait_for(lambda: suspended_nodes(platform.kube.get("workflows", name)), "the approval form")
+    platform.install()
+    resumed = platform.tiphys("resume", name, "-p", "approve=YES")
+    assert resumed.returncode == 0, resumed.stderr
+    done = platform.ended(name)
+    assert done.phase == "Succeeded", platform.logs(done)
+    assert platform.kube.cluster(cluster.name).router_count == 1
