@@ -92,7 +92,7 @@ class Rendering:
             objects[path] = manifest
         for file in sorted(base.glob("*.yaml")):
             if file.name != KUSTOMIZATION:
-                documents = list(filter(None, yaml.safe_load_all(file.read_text())))
+                documents = list(filter(None, yaml.safe_load_all(file.read_text(encoding="utf-8"))))
                 objects |= {f"{file.name}#{index}": document for index, document in enumerate(documents)}
         hand_written = sorted({path.partition("#")[0] for path in objects} - set(files))
         kustomization = {
@@ -128,7 +128,7 @@ class Rendering:
             path = self.base / name
             if not path.exists():
                 lines.append(f"{path}: is missing")
-            elif path.read_text() != text:
+            elif path.read_text(encoding="utf-8") != text:
                 lines.append(f"{path}: is out of date")
         return lines
 
@@ -137,9 +137,9 @@ class Rendering:
         changed = []
         for name, text in sorted(self.files.items()):
             path = self.base / name
-            if not path.exists() or path.read_text() != text:
+            if not path.exists() or path.read_text(encoding="utf-8") != text:
                 path.parent.mkdir(parents=True, exist_ok=True)
-                path.write_text(text)
+                path.write_text(text, encoding="utf-8")
                 changed.append(name)
         for name in self.stale():
             (self.base / name).unlink()

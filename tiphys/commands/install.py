@@ -87,7 +87,7 @@ WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
 @click.option(
     "--values",
     "values_file",
-    type=click.File("r"),
+    type=click.File("r", encoding="utf-8"),
     help="YAML file with the pods' resources, node selector, tolerations and more; see docs/install.md. It replaces "
     "the values of earlier installs. [default: unchanged]",
 )

@@ -133,7 +133,9 @@ def s3_options(function: Callable[..., Any]) -> Callable[..., Any]:
             help="Source of the S3 keys. `env` reads AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. `stdin` "
             "reads the same two values, one per line. With `none`, pods use a workload identity.",
         ),
-        click.option("--s3-ca", type=click.File("r"), help="CA certificate of the S3 server (PEM file)."),
+        click.option(
+            "--s3-ca", type=click.File("r", encoding="utf-8"), help="CA certificate of the S3 server (PEM file)."
+        ),
         click.option("--s3-region", metavar="NAME", default="", help="S3 region."),
         click.option("--s3-endpoint", metavar="URL", default="", help="URL of the S3 server. [default: AWS]"),
         click.option("--s3-bucket", metavar="NAME", default="", help="S3 bucket for reports and backups."),

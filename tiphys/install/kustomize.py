@@ -119,7 +119,7 @@ def _copy(value: _T) -> _T:
 
 def _read(path: Path) -> list[Object]:
     try:
-        return _parsed(path.read_text())
+        return _parsed(path.read_text(encoding="utf-8"))
     except (OSError, yaml.YAMLError) as error:
         raise KustomizeError(f"{path} cannot be read: {error}") from error
 
