@@ -78,6 +78,9 @@
       Further addresses or networks, separated by commas, that may clone a backup during a
       [physical restore](physical-backups.md#restore-a-physical-backup). A service mesh or NAT can make this necessary.
     report-retention-days: "The days after which [reports](prune.md#reports) are deleted. Default: 0, which keeps them."
+    artifact-secret: >-
+      The Secret with which Argo stores and shows [reports](access.md#reports). Default: the Secret `tiphys-s3`. Install
+      or upgrade again after a change.
     argo-ui-url: The address of the Argo UI. Notifications then link to the run and its report.
     notify-successes: >-
       `on` also reports every successful run that has a cluster. A list such as `backup, game-day` selects templates.
@@ -133,6 +136,9 @@
     profile: Profile name in `credentials` or in the container's AWS files.
     credentials: Content of an AWS credentials file with the profile.
     caBundle: "CA certificates in PEM format. Default: public CAs."
+
+- heading: "### tiphys-reports"
+  text: This optional Secret lets delegates read [reports](access.md#reports). It has the same keys as `tiphys-s3`.
 
 - heading: "### tiphys-backup-key"
   text: "[Backups](backups.md) and binlogs are encrypted only if this Secret exists."

@@ -6,6 +6,7 @@ If the Secret has no keys because the steps use a workload identity, the user's 
 from __future__ import annotations
 
 import atexit
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
@@ -20,9 +21,11 @@ from steps.core.errors import BadParameters, StepError
 from tiphys.clients.cluster import Cluster
 from tiphys.clients.port_forward import LOOPBACK, forward
 from tiphys.clients.secret_names import secret_name
-from tiphys.errors import NotFound, ToolError
+from tiphys.errors import Forbidden, NotFound, ToolError
 
 TIMEOUT_SECONDS = 15.0
+REPORTS_SECRET = "tiphys-reports"
+"""The optional Secret that delegates may read. Its S3 key is limited to the folder of the runs."""
 
 
 @contextmanager
@@ -37,6 +40,26 @@ def bucket_of(cluster: Cluster, endpoint: str | None = None) -> Iterator[Bucket]
     """
     with open_bucket(settings_of(cluster, endpoint)) as bucket:
         yield bucket
+
+
+@contextmanager
+def reports_bucket(cluster: Cluster) -> Iterator[Bucket]:
+    """Yield the folder of the runs, with the key of `REPORTS_SECRET` if the user has it, or else the steps' key."""
+    try:
+        values = cluster.secret(REPORTS_SECRET)
+    except (Forbidden, NotFound):
+        name = SECRET
+        settings = settings_of(cluster)
+    else:
+        name = REPORTS_SECRET
+        settings = settings_from(cluster, name, values)
+    try:
+        # `open_bucket` lists the prefix, and the key for reports may list only this folder.
+        with open_bucket(replace(settings, prefix=f"{settings.prefix}runs/")) as bucket:
+            yield bucket
+    except ToolError as error:
+        # The S3 client's advice names the Secret of the steps.
+        raise ToolError(error.message.replace(f"Secret {SECRET}", f"Secret {name}")) from error
 
 
 @contextmanager
@@ -79,6 +102,18 @@ def settings_of(cluster: Cluster, endpoint: str | None = None) -> Settings:
         raise ToolError(
             f"the S3 settings are missing: there is no Secret {name} in namespace {cluster.namespace}"
         ) from error
+    except Forbidden as error:
+        # The usual advice is to ask for the permission, which would give the user far more than they need.
+        raise Forbidden(
+            f"not allowed (403) to read the Secret {name} in namespace {cluster.namespace}. Its keys can delete every "
+            "backup, so ask an administrator to run this command. For `tiphys report`, they can give you the Secret "
+            f"{REPORTS_SECRET} instead (docs/access.md#reports)"
+        ) from error
+    return settings_from(cluster, name, secret, endpoint)
+
+
+def settings_from(cluster: Cluster, name: str, secret: Mapping[str, str], endpoint: str | None = None) -> Settings:
+    """Return the S3 settings from the values of the Secret `name` and the cluster's ConfigMap, or raise ToolError."""
     try:
         data: Mapping[str, str] = cluster.config_map(CONFIG_MAP)
     except NotFound:
@@ -93,7 +128,7 @@ def settings_of(cluster: Cluster, endpoint: str | None = None) -> Settings:
         check_key_names(name, secret)
         settings = Settings.read(environment)
     except BadParameters as error:
-        raise ToolError(str(error)) from error
+        raise ToolError(re.sub(rf"{SECRET}(?=[ ,.])", name, str(error))) from error
     return replace(settings, timeout=min(settings.timeout, TIMEOUT_SECONDS))
 
 

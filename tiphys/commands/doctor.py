@@ -108,6 +108,7 @@ def _examine(
         check_notifications,
         check_parts,
         check_quota,
+        check_reports,
         check_step_image,
     )
     from tiphys.doctor import run as checks
@@ -138,6 +139,7 @@ def _examine(
     results = chain(
         checks.examine(kube, objects, s3, rights=not found.helm_release),
         check_bucket.check(kube, s3),
+        check_reports.check(kube),
         check_parts.check(kube, found, events=options.events),
         check_delegation.check(kube),
         check_argo.check_installed(found.objects, options.instance_id),

@@ -18,6 +18,7 @@ from tiphys.doctor import (
     check_images,
     check_mirrors,
     check_overlays,
+    check_reports,
     check_rights,
     check_runs,
     check_s3,
@@ -86,5 +87,6 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
     yield from check_images.check(kube, objects)
     yield from check_cluster.installation_id(kube)
     yield check_s3.check(kube, s3)
+    yield from check_reports.artifact_secret(kube)
     yield from check_backup_key.check(kube)
     yield from check_mirrors.check(kube)

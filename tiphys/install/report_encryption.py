@@ -1,4 +1,4 @@
-"""Copies the settings for encryption and addressing to the artifact repository, which Argo uses to upload reports."""
+"""Copies the settings for encryption, addressing and keys to the artifact repository, where Argo uploads reports."""
 
 from __future__ import annotations
 
@@ -7,12 +7,15 @@ from collections.abc import Iterator, Mapping
 import yaml
 
 from steps.clients.kube.api import Object
+from steps.clients.s3.settings import SECRET
 from steps.core.documents import lookup
 from tiphys.clients.objects import MANAGER, Kube
 from tiphys.install import applyset, artifacts, credentials, existing
 from tiphys.yaml_text import as_yaml
 
 AWS_MANAGED_KEY = "alias/aws/s3"
+SECRET_SETTING = "artifact-secret"
+"""The setting that names the Secret of the artifact repository, if that is not the Secret of the steps."""
 _ADDRESSING = {"on": "path", "off": "virtual-hosted"}
 """The `addressingStyle` for `s3-path-style`. Versions of Argo without that field ignore it."""
 
@@ -37,7 +40,7 @@ def encryption_options(settings: Mapping[str, str], endpoint: str) -> Object | N
 
 
 def follow_settings(kube: Kube, s3_objects: list[Object], settings: Object | None) -> list[Object]:
-    """Return `s3_objects` with the encryption of the live ConfigMap `settings` in the artifact repository.
+    """Return `s3_objects` with the options of the live ConfigMap `settings` in the artifact repository.
 
     If the install has no S3 options, return the repository of an earlier install, provided that it must change.
     """
@@ -75,7 +78,7 @@ def _as_applied(live: Object) -> Object:
 
 
 def _encrypted(config: Object, settings: Mapping[str, str]) -> Object:
-    """Return a repository's ConfigMap with the encryption of `settings`. Any other object is returned unchanged."""
+    """Return a repository's ConfigMap with the options of `settings`. Any other object is returned unchanged."""
     if config["kind"] != "ConfigMap":
         return config
     s3 = yaml.safe_load(config["data"][artifacts.KEY])["s3"]
@@ -83,6 +86,10 @@ def _encrypted(config: Object, settings: Mapping[str, str]) -> Object:
         "encryptionOptions": encryption_options(settings, s3["endpoint"]),
         "addressingStyle": _ADDRESSING.get(settings.get("s3-path-style", "").strip().lower()),
     }
+    secret = settings.get(SECRET_SETTING, "").strip() or SECRET
+    for reference in ("accessKeySecret", "secretKeySecret", "sessionTokenSecret", "caSecret"):
+        if reference in s3:
+            wanted[reference] = s3[reference] | {"name": secret}
     if all(s3.get(name) == value for name, value in wanted.items()):
         return config
     s3 = {name: value for name, value in (s3 | wanted).items() if value is not None}

@@ -13,7 +13,14 @@ from tiphys.install.pod_values import REMOVE, SIZES
 
 SETTINGS = "tiphys-settings"
 KILL_SWITCH = "drills"
-OPTIONAL_SETTINGS = ("s3-prefix", "mysql-tls-verify", "clone-networks", "require-encryption", "report-retention-days")
+OPTIONAL_SETTINGS = (
+    "s3-prefix",
+    "mysql-tls-verify",
+    "clone-networks",
+    "require-encryption",
+    "report-retention-days",
+    "artifact-secret",
+)
 """Settings that the schema allows even if no manifest refers to them."""
 
 # These patterns avoid lookahead, because Helm 3 and 4 evaluate them with Go's regexp package.
@@ -51,6 +58,7 @@ _SLOTS = {"type": ["integer", "string"], "minimum": 1, "pattern": "^[1-9][0-9]*$
 _SETTING_RULES: dict[str, Object] = {
     "max-concurrent-runs": _SLOTS,
     "s3-prefix": {"type": ["string", "integer"], "pattern": "^/?([A-Za-z0-9_][A-Za-z0-9_.=-]*(/|$))*$"},
+    "artifact-secret": {"type": "string", "pattern": f"^({_OBJECT_NAME})?$"},
     KILL_SWITCH: {"description": "Not allowed. The chart refuses it, and explains how to set the kill switch."},
 }
 

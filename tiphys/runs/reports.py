@@ -11,7 +11,7 @@ from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 from tiphys.argo.nodes import nodes_of, phase_of
 from tiphys.clients.cluster import Cluster
-from tiphys.clients.s3 import bucket_of
+from tiphys.clients.s3 import reports_bucket
 from tiphys.errors import ToolError
 
 REPORT_NAMES = ("report", "junit")
@@ -69,7 +69,7 @@ def fetch(cluster: Cluster, workflow: Object, folder: Path) -> list[Path]:
         hint = f"it is {phase}; see `tiphys logs {name} -n {cluster.namespace}`"
         raise ToolError(f"run {name} has no report: {hint}")
     paths = []
-    with bucket_of(cluster) as bucket, written("--out"):
+    with reports_bucket(cluster) as bucket, written("--out"):
         folder.mkdir(parents=True, exist_ok=True)
         for artifact in report_artifacts:
             path = folder / artifact.file

@@ -5,7 +5,7 @@
 {{- end }}
 {{- with $repository }}
 {{- if .bucket }}
-{{- $secret := $.Values.s3.existingSecret }}
+{{- $secret := get ($.Values.settings | default dict) "artifact-secret" | default $.Values.s3.existingSecret }}
 {{- $url := .endpoint | default "https://s3.amazonaws.com" | urlParse }}
 {{- $s3 := dict "bucket" .bucket "endpoint" $url.host "insecure" (eq $url.scheme "http") }}
 {{- $prefix := get ($.Values.settings | default dict) "s3-prefix" | include "tiphys.string" | trimAll "/" }}

@@ -23,9 +23,10 @@ REGION = "us-east-1"
 
 
 def _versitygw(start, folder, port):
-    for name in ("objects", "attributes"):
+    for name in ("objects", "attributes", "users"):
         (folder / name).mkdir()
-    options = f"--port {HOST}:{port} --quiet --keep-alive posix --sidecar {folder}/attributes {folder}/objects"
+    options = f"--port {HOST}:{port} --quiet --keep-alive --iam-dir {folder}/users"
+    options += f" posix --sidecar {folder}/attributes {folder}/objects"
     start(require("versitygw"), options, ROOT_ACCESS_KEY=KEY, ROOT_SECRET_KEY=SECRET)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from steps.clients.kube.api import Object
 from steps.cluster.model.people import DELEGATION
+from tiphys.clients.s3 import REPORTS_SECRET
 from tiphys.install import ownership, parts
 from tiphys.install.delegation import variables
 from tiphys.install.delegation.rules import RULES
@@ -65,6 +66,7 @@ def _role(name: str, namespace: str, *rights: Object) -> Object:
         _rule("", ["pods", "pods/log"], "get", "list", "watch"),
         _rule("mysql.oracle.com", ["innodbclusters"], "get", "list"),
         _rule("", ["configmaps"], "get") | {"resourceNames": ["tiphys-clusters", "tiphys-settings"]},
+        _rule("", ["secrets"], "get") | {"resourceNames": [REPORTS_SECRET]},
         *rights,
     ]
     return _object("rbac.authorization.k8s.io/v1", "Role", name=name, namespace=namespace) | {"rules": rules}

@@ -25,7 +25,7 @@ BINDING = {
     "roleRef": {"kind": "Role", "name": "tiphys-viewer"},
     "subjects": [{"name": "ann"}],
 }
-BUCKET = "`get` on secrets named tiphys-s3 in namespace tiphys"
+BUCKET = "Its keys can delete every backup, so ask an administrator to run this command"
 TOKEN = "`get` on secrets named tiphys-webhook in namespace tiphys"
 START = "`create` on workflows.argoproj.io in namespace tiphys"
 PATCH = "`patch` on workflows.argoproj.io named waiting in namespace tiphys"
@@ -116,6 +116,7 @@ def test_command_names_the_missing_right(api, command):
     arguments, right = DENIED[command]
     text = tiphys(f"{command} {arguments.format(url=api.settings.api_url)}", code=31 if command == "doctor" else 1)
     assert right in " ".join(text.split())
+    assert "secrets named tiphys-s3" not in " ".join(text.split())
 
 
 def test_clusters_shows_the_last_check_and_a_command_that_a_viewer_can_run():

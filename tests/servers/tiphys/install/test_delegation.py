@@ -21,7 +21,7 @@ from tiphys.argo.arguments import declared, workflow
 from tiphys.argo.rules import rules_by_parameter
 from tiphys.cli import cli
 from tiphys.doctor import check_delegation
-from tiphys.errors import Denied, Forbidden
+from tiphys.errors import Denied, Forbidden, NotFound
 from tiphys.install import pack
 from tiphys.install.delegation import probe
 from tiphys.install.delegation.rules import RULES
@@ -298,6 +298,10 @@ def test_delegates_cannot_read_secrets_or_delete_runs(users, run):
     for user in ("developer", OPERATOR, APPROVER):
         with pytest.raises(Forbidden):
             users[user].list("secrets")
+        with pytest.raises(Forbidden):
+            users[user].secret("tiphys-s3")
+        with pytest.raises(NotFound):
+            users[user].secret("tiphys-reports")
         with pytest.raises(Forbidden):
             users[user].delete(run)
 

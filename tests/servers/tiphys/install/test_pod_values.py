@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import json
+import os
+import subprocess
+import sys
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 import yaml
 
 from tests.help.local.apiserver import ApiServer
 from tests.help.tiphys.helm import Helm, Object, Objects, by_name, helm, of_kind
-from tests.help.tiphys.install import ARGO, connect, install, named, small_pack
-from tiphys.doctor import check_step_image
+from tests.help.tiphys.install import ARGO, MERGE, connect, install, named, small_pack
+from tiphys.doctor import check_reports, check_step_image
 from tiphys.install import pack, report_encryption
 
 pytestmark = pytest.mark.variation
@@ -190,6 +194,41 @@ def test_installer_names_every_invalid_value(
     connect(own_api, monkeypatch, "team-a")
     output = install("-n team-a --values -", stdin=text, code=2)
     assert [message for message in messages if message not in output] == []
+
+
+def test_values_are_utf8_in_any_locale(own_api: ApiServer, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    kube = connect(own_api, monkeypatch, "team-a")
+    values = tmp_path / "values.yaml"
+    values.write_text("podAnnotations: {owner: Zoë}", encoding="utf-8")
+    command = [Path(sys.executable).with_name("tiphys"), "install", "-n", "team-a", "--values", values]
+    ascii_locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
+    subprocess.run([*command, "--kit", "--no-wait", "--skip-checks"], env=os.environ | ascii_locale, check=True)
+    assert kube.template("backup")["spec"]["podMetadata"]["annotations"]["owner"] == "Zoë"
+
+
+def test_artifact_secret_reaches_the_repository(
+    helm: Helm, own_api: ApiServer, monkeypatch: pytest.MonkeyPatch, small_pack: None
+) -> None:
+    def secret_names(config: Object) -> set[str]:
+        s3 = yaml.safe_load(config["default"])["s3"]
+        return {s3[key]["name"] for key in ("accessKeySecret", "secretKeySecret")}
+
+    def install_with(secret: str) -> set[str]:
+        path = kube.path_of(named("v1", "ConfigMap", "tiphys-settings"))
+        kube.call("PATCH", path, {"data": {"artifact-secret": secret}}, content_type=MERGE)
+        install("-n team-a")
+        return secret_names(kube.config_map("tiphys-artifacts"))
+
+    values = {"settings": {"artifact-secret": "tiphys-reports"}, "artifactRepository": {"bucket": "reports"}}
+    assert secret_names(helm.objects(values)["ConfigMap", "tiphys-artifacts"]["data"]) == {"tiphys-reports"}
+
+    kube = connect(own_api, monkeypatch, "team-a")
+    install("-n team-a --kit --s3-bucket reports --s3-keys stdin", stdin="access\nsecret\n")
+    assert install_with("tiphys-reports") == {"tiphys-reports"}
+    assert [finding.blocks for finding in check_reports.artifact_secret(kube)] == [True]
+    kube.create(named("v1", "Secret", "tiphys-reports"))
+    assert not list(check_reports.artifact_secret(kube))
+    assert install_with("") == {"tiphys-s3"}
 
 
 def test_installer_keeps_the_values_until_they_are_replaced(
