@@ -54,6 +54,14 @@ rules:
     verbs:
       - get
   - apiGroups:
+      - ''
+    resourceNames:
+      - tiphys-reports
+    resources:
+      - secrets
+    verbs:
+      - get
+  - apiGroups:
       - tiphys.dev
     resources:
       - runbooks

@@ -53,3 +53,11 @@ rules:
       - configmaps
     verbs:
       - get
+  - apiGroups:
+      - ''
+    resourceNames:
+      - tiphys-reports
+    resources:
+      - secrets
+    verbs:
+      - get
