@@ -1,22 +1,39 @@
-"""Checks that the admission policy is in force if the delegates' Roles exist."""
+"""Checks that the admission policy is in force if the delegates' Roles exist, and that user names are stable."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
+from steps.clients.kube.metadata import Meta
+from steps.cluster.model.people import APPROVED_BY, SUBMITTED_BY
 from tiphys.clients.objects import Kube
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
 from tiphys.errors import ToolError
-from tiphys.install import node_permissions, parts
+from tiphys.install import node_permissions, ownership, parts
 from tiphys.install.delegation.probe import is_in_force
 
 _CHECK = "delegation"
 _SELECTOR = f"{parts.LABEL}={parts.DELEGATION}"
+_SESSION_NAME = re.compile(r"(botocore-session-[0-9]+|EKSGetTokenAuth)$")
+"""The end of an IAM role's user name on EKS: new for each session with a profile, and shared with `--role-arn`."""
 
 
 def check(kube: Kube) -> Iterator[Finding]:
     if kube.readable(f"{node_permissions.RBAC}/v1", "Role", labels=_SELECTOR):
         yield _probe(kube)
+        yield from _unstable_names(kube)
+
+
+def _unstable_names(kube: Kube) -> Iterator[Finding]:
+    """Warn if this user, or someone who submitted or approved a run, has the name of a session."""
+    signatures = [kube.signature(SUBMITTED_BY)]
+    signatures += [Meta(run).annotations for run in kube.readable(ownership.ARGO, "Workflow")]
+    names = [signature.get(key, "") for signature in signatures for key in (SUBMITTED_BY, APPROVED_BY)]
+    if name := next(filter(_SESSION_NAME.search, names), None):
+        text = f"the user name {name} belongs to an IAM role's session, so the policy cannot tell whose run it is"
+        fix = ("give each person one stable user name, as IAM Identity Center or OIDC does (docs/access.md)",)
+        yield Finding("user-names", WARNING, text, fix)
 
 
 def _probe(kube: Kube) -> Finding:

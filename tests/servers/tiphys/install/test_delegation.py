@@ -38,7 +38,9 @@ OPERATOR = "olga@example.com"
 APPROVER = "system:serviceaccount:orders:ann"
 STEP = "system:serviceaccount:orders:tiphys-schedules"
 NAMED_LIKE_A_STEP = "system:serviceaccount:orders:tiphys-other"
+SESSIONS = [f"arn:aws:sts::1:assumed-role/dba/{name}" for name in ("botocore-session-1799100000", "EKSGetTokenAuth")]
 ROLES = {
+    **{user: ["tiphys-developer", "roles"] for user in SESSIONS},
     "developer": ["tiphys-developer"],
     OPERATOR: ["tiphys-operator", "tiphys-approver"],
     APPROVER: ["tiphys-approver"],
@@ -53,6 +55,7 @@ ROLES = {
 OWN_ROLES = {
     "shop": ("tiphys.dev", "runbooks/shop", ["run", "approve"]),
     "sso": ("tiphys.dev", "runbooks", ["claim-name"]),
+    "roles": ("rbac.authorization.k8s.io", "roles", ["list"]),
     "pods": ("", "pods", ["create"]),
     "templates": ("argoproj.io", "workflowtemplates", ["patch"]),
 }
@@ -78,7 +81,7 @@ def users(tmp_path_factory):
         for user, roles in ROLES.items():
             for role in roles:
                 binding = {"roleRef": {"kind": "Role", "name": role}, "subjects": [{"kind": "User", "name": user}]}
-                admin.create({"apiVersion": RBAC, "kind": "RoleBinding", "metadata": {"name": user + role}, **binding})
+                admin.create({"apiVersion": RBAC, "kind": "RoleBinding", "metadata": {"generateName": role}, **binding})
         eventually(lambda: clients[user].is_allowed("create", "argoproj.io", "workflows", NAMESPACE))
         yield clients
 
@@ -412,6 +415,20 @@ def test_chart_equals_the_installer(tmp_path):
 
 def test_second_install_changes_nothing(users):
     assert "No change" in tiphys(users[ADMIN], *INSTALL)
+
+
+@pytest.mark.parametrize("user", SESSIONS)
+def test_doctor_warns_about_the_name_of_a_session(users, user):
+    def warnings(client):
+        return [each.text for each in check_delegation.check(client) if each.check == "user-names"]
+
+    assert warnings(users[ADMIN]) == []
+    assert user in warnings(users[user])[0]
+    run = users[user].create_workflow(workflow("backup", {"cluster": "shop"}))
+    try:
+        assert user in warnings(users[ADMIN])[0]
+    finally:
+        users[ADMIN].delete(run)
 
 
 def test_doctor_finds_roles_without_the_policy(users):
