@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from importlib.metadata import version
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.core.polling import poll
 from steps.core.template_version import VARIABLE
 from tiphys.clients.objects import Kube, temporary_pod
@@ -135,7 +136,7 @@ def _watch(kube: Kube, pod: Object, image: StepImage, seconds: float) -> Finding
         states = [item.get("state") or {} for item in status.get("containerStatuses") or [] if item["name"] == "main"]
         state = states[0] if states else {}
         if "terminated" in state:
-            return _judge(image, state["terminated"])
+            return _judge(kube, image, state["terminated"])
         waiting = state.get("waiting") or {}
         if waiting.get("reason") == "ErrImagePull":
             pull_error = waiting.get("message") or waiting["reason"]
@@ -145,30 +146,39 @@ def _watch(kube: Kube, pod: Object, image: StepImage, seconds: float) -> Finding
         unmet = [item.get("message") for item in status.get("conditions") or [] if item["status"] != "True"]
         reason = waiting.get("message") or waiting.get("reason") or next(filter(None, unmet), reason)
     if pull_error:
-        return Finding(CHECK, ERROR, f"{image.name} cannot be pulled: {pull_error}", _fix(image))
+        return Finding(CHECK, ERROR, f"{image.name} cannot be pulled: {pull_error}", _fix(kube, image))
     return Finding(CHECK, WARNING, f"a pod with {image.name} did not finish within {seconds:.0f} s: {reason}")
 
 
-def _judge(image: StepImage, terminated: Object) -> Finding:
+def _judge(kube: Kube, image: StepImage, terminated: Object) -> Finding:
     message = str(terminated.get("message") or "").strip()
     found = upstream.parsed(message)
     if terminated.get("exitCode") != 0 or found is None:
         detail = message.rpartition("\n")[2] or f"exit code {terminated.get('exitCode')}"
-        return Finding(CHECK, ERROR, f"{image.name} does not run the steps: {detail}", _fix(image))
+        return Finding(CHECK, ERROR, f"{image.name} does not run the steps: {detail}", _fix(kube, image))
     expected = upstream.parsed(image.version) or found
     if found == expected:
         return Finding(CHECK, OK, f"{image.name} starts, and contains Tiphys {message}")
     text = f"{image.name} contains Tiphys {message}, but the templates are from {image.version}"
-    return Finding(CHECK, ERROR if found < expected else WARNING, text, _fix(image))
+    return Finding(CHECK, ERROR if found < expected else WARNING, text, _fix(kube, image))
 
 
-def _fix(image: StepImage) -> tuple[str, ...]:
+def _platforms(kube: Kube, image: StepImage) -> str:
+    """Return the platforms of the steps' nodes. Without them, Docker builds for the processor that it runs on."""
+    labels = ",".join(f"{key}={value}" for key, value in image.placement.get("nodeSelector", {}).items())
+    architectures = {Meta(node).labels.get("kubernetes.io/arch") for node in kube.readable("v1", "Node", labels=labels)}
+    # The administrator of a namespace may not list nodes.
+    known = sorted(filter(None, architectures)) or ["amd64"]
+    return ",".join(f"linux/{architecture}" for architecture in known)
+
+
+def _fix(kube: Kube, image: StepImage) -> tuple[str, ...]:
     tag = version("tiphys")
     is_default = image.name.startswith(f"{images.STEP}:")
     repository = "REGISTRY/tiphys-step" if is_default else image.name.partition("@")[0].rpartition(":")[0]
     return (
         "until a release is published, you build the image yourself. In a checkout of this version, run:",
-        f"docker build -f images/step/Dockerfile -t {repository}:{tag} .",
+        f"docker build --platform {_platforms(kube, image)} -f images/step/Dockerfile -t {repository}:{tag} .",
         f"docker push {repository}:{tag}",
         f"then install with --step-image {repository}, and with --pull-secret NAME if the registry is private",
     )

@@ -5,6 +5,8 @@ from __future__ import annotations
 import shlex
 import subprocess
 import sys
+from dataclasses import replace
+from functools import partial
 from importlib.metadata import version
 
 import pytest
@@ -73,6 +75,21 @@ def test_image_check_reports_the_outcome_and_removes_its_pod(team, states, level
         finding = check_step_image.check(team, IMAGE, 2)
     assert finding.level == level and text in finding.text
     assert versions(team, "v1", "Pod") == {}
+
+
+@pytest.mark.parametrize(
+    ("selector", "platforms"),
+    [({"pool": "graviton"}, "linux/arm64"), ({}, "linux/arm64,linux/s390x"), ({"pool": "none"}, "linux/amd64")],
+)
+def test_build_command_names_the_platform_of_the_steps_nodes(team, request, selector, platforms):
+    for pool, architecture in {"graviton": "arm64", "mainframe": "s390x"}.items():
+        node = named("v1", "Node", pool, metadata={"labels": {"pool": pool, "kubernetes.io/arch": architecture}})
+        team.create(node)
+        request.addfinalizer(partial(team.delete, node))
+    image = replace(IMAGE, placement={"nodeSelector": selector})
+    with polling.use_clock(Kubelet(team, {"state": exited("exec format error", 255)})):
+        finding = check_step_image.check(team, image, 2)
+    assert finding.fix[1].startswith(f"docker build --platform {platforms} -f ")
 
 
 def test_interrupted_image_check_removes_its_pod(team):
