@@ -15,8 +15,8 @@ jobs:
       matrix:
         # The operator that `make cluster` installs supports MySQL up to 9.3.0.
         include:
-          - {tier: main, versions: 8.4.3}
-          - {tier: full, versions: 9.3.0}
+          - {tier: main, versions: 8.4.3, delegation: "no"}
+          - {tier: full, versions: 9.3.0, delegation: "yes"}
     runs-on: ubuntu-24.04
     timeout-minutes: 350
     steps:
@@ -29,7 +29,22 @@ jobs:
             sudo apparmor_parser -R /etc/apparmor.d/usr.sbin.mysqld
           fi
       - run: make cluster
-      - run: make e2e KUBECONFIG="$HOME/.kube/config" DRAIN=yes TIER=${{ matrix.tier }} VERSIONS=${{ matrix.versions }}
+      - name: Install the program argo, which serves the UI for the tests in a browser
+        if: matrix.tier == 'full'
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          version=$(.venv/bin/python -c 'from tiphys.install.upstream import WORKFLOWS; print(WORKFLOWS.version)')
+          cd "$RUNNER_TEMP"
+          gh release download "$version" --repo argoproj/argo-workflows \
+            --pattern argo-linux-amd64.gz --pattern argo-workflows-cli-checksums.txt
+          sha256sum --check --ignore-missing argo-workflows-cli-checksums.txt
+          gunzip argo-linux-amd64.gz
+          sudo install argo-linux-amd64 /usr/local/bin/argo
+          echo "$CHROMEWEBDRIVER" >>"$GITHUB_PATH"
+      - run: >-
+          make e2e KUBECONFIG="$HOME/.kube/config" DRAIN=yes TIER=${{ matrix.tier }} VERSIONS=${{ matrix.versions }}
+          DELEGATION=${{ matrix.delegation }}
       - name: Show the table of results
         if: ${{ !cancelled() }}
         run: cat build/e2e/*/results.md >>"$GITHUB_STEP_SUMMARY"

@@ -129,8 +129,12 @@ def encrypted_files(servers, kube, _pool):
 )
 def test_full_member_recovers(small, story, request, tmp_path, monkeypatch):
     if INSIDE not in os.environ:
+        unshare = ["unshare", "--map-root-user", "--mount"]
+        probe = subprocess.run([*unshare, "mount", "-t", "tmpfs", "tmpfs", tmp_path], capture_output=True, text=True)
+        if probe.returncode:
+            pytest.skip(f"cannot mount a tmpfs here: {probe.stderr.strip()}")
         # Repeat this test in a private mount namespace, whose mounts end with its processes.
-        command = ["unshare", "--map-root-user", "--mount", sys.executable, "-m", "pytest", "-qs", "-m", "soak"]
+        command = [*unshare, sys.executable, "-m", "pytest", "-qs", "-m", "soak"]
         options = [f"--basetemp={tmp_path / 'in'}", request.node.nodeid]
         inner = subprocess.run([*command, *options], env={**os.environ, INSIDE: "1"}, check=False)
         assert inner.returncode == 0
