@@ -86,10 +86,10 @@ def report_unapplied(cluster: str, source: SourceSettings, given: str, copied: s
 def sized_like(source: SourceSpec, request: ClusterRequest) -> ClusterRequest:
     """Return `request` with the server count, Router count and volume size of the source cluster.
 
-    A value in `request` that differs from its default is kept. With a profile, `build_cluster` decides the volume size.
+    A count that differs from its default is kept, and so is a given size. With a profile, `build_cluster` decides it.
     """
     default = DEFAULT_REQUEST
-    copies_storage = request.storage == default.storage and not request.profile
+    copies_storage = not request.overrides_storage and not request.profile
     return replace(
         request,
         servers=source.servers if request.servers == default.servers else request.servers,

@@ -45,6 +45,12 @@ def is_unversioned_template() -> bool:
     return bool(os.environ.get("TIPHYS_WORKFLOW")) and not os.environ.get(VARIABLE)
 
 
+def is_template_before(release: str) -> bool:
+    """Return whether this step was started by a template that is older than `release`."""
+    template_version = os.environ.get(VARIABLE)
+    return _release(template_version) < _release(release) if template_version else is_unversioned_template()
+
+
 def _release(text: str) -> tuple[int, ...]:
     """Return the major, minor and patch numbers of a version. A suffix such as `.dev1` is ignored."""
     match = _RELEASE.match(text)

@@ -48,7 +48,7 @@ class PlanOptions(StandbyOptions):
     dry_run: bool = option_field(dry_run_option)
     servers: int = option_field(spec_options.servers)
     mycnf: str | None = option_field(type=SETTINGS, default=None, help="Server settings of a new cluster.")
-    storage: str = option_field(spec_options.storage)
+    storage: str | None = option_field(spec_options.storage)
     cpu: str | None = option_field(spec_options.cpu)
     memory: str | None = option_field(spec_options.memory)
     storage_class: str | None = option_field(spec_options.storage_class)

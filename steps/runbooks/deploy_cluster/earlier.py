@@ -117,7 +117,7 @@ def _sized(request: ClusterRequest, source: SourceSpec | None, claims: Sequence[
     sized = sized_like(source, request) if source else request
     if request.servers == DEFAULT_REQUEST.servers:
         sized = replace(sized, servers=max(sized.servers, servers_for(claims)))
-    if request.storage == DEFAULT_REQUEST.storage:
+    if not request.overrides_storage:
         sized = replace(sized, storage=claims[0]["spec"]["resources"]["requests"]["storage"])
     if source is None and not request.storage_class:
         sized = replace(sized, storage_class=claims[0]["spec"].get("storageClassName") or "")

@@ -102,7 +102,7 @@ class DeployOptions(TargetOptions):
         help="Server settings of a new cluster, as name=value pairs separated by semicolons. If empty, the "
         "defaults apply.",
     )
-    storage: str = option_field(spec_options.storage)
+    storage: str | None = option_field(spec_options.storage)
     environment: str = option_field(
         type=click.Choice(["test", "production", KEEP]),
         default=KEEP,

@@ -60,7 +60,9 @@ class FindBackupOutputs:
         "Settings for deploy-cluster: the requested ones plus those of the source server.", default=""
     )
     routers: int = parameter("Router count for deploy-cluster.", default=DEFAULT_REQUEST.routers)
-    storage: str = parameter("Volume size for deploy-cluster.", default=DEFAULT_REQUEST.storage)
+    storage: str = parameter(
+        "Volume size for deploy-cluster, or empty to let it choose.", default=DEFAULT_REQUEST.storage
+    )
     overrides: str = parameter("Settings for create-copy, which replace those of the copied mycnf.", default="")
     not_copied: str = parameter(
         "Parts of the source's InnoDBCluster that the new cluster lacks, separated by commas.",
@@ -98,7 +100,7 @@ class FindBackupOptions(BackupSelection):
     routers: int = option_field(
         type=click.IntRange(0, 9), default=2, help="Number of MySQL Routers, which clients connect to."
     )
-    storage: str = option_field(spec_options.storage)
+    storage: str | None = option_field(spec_options.storage)
     cpu: str | None = option_field(spec_options.cpu)
     memory: str | None = option_field(spec_options.memory)
     storage_class: str | None = option_field(spec_options.storage_class)
@@ -206,7 +208,7 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
         servers=1 if cloning and can_start_alone(kube, cluster) else deployment.request.servers,
         mycnf=deployment.request.mycnf,
         routers=deployment.request.routers,
-        storage=deployment.request.storage,
+        storage=deployment.request.storage if deployment.request.overrides_storage else "",
         overrides=deployment.overrides,
         not_copied=", ".join([*deployment.not_copied, *unapplied]),
         size=describe_size(resource),
@@ -248,7 +250,7 @@ def _physical_outputs(new: NewCluster, name: str, *, alone: bool, recovery: bool
         version="",
         servers=servers,
         routers=wanted.routers,
-        storage=wanted.storage,
+        storage=wanted.storage if wanted.overrides_storage else "",
         not_copied=", ".join(lacks),
         kind=PHYSICAL,
         size=describe_size(resource),

@@ -12,7 +12,7 @@ from steps.backups.recovery.target import RecoveryOptions
 from steps.backups.restoring.stored_request import parameters_of
 from steps.cluster.model import options as shared
 from steps.cluster.model.spec import options as spec_options
-from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, KEEP, QUANTITY, SETTINGS, VERSION, ClusterRequest
+from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, KEEP, SETTINGS, VERSION, ClusterRequest
 from steps.core.declare import TargetOptions, option_field
 from steps.runbooks.restore import request
 
@@ -62,7 +62,7 @@ class NewClusterOptions(LocationOptions, TargetOptions):
     routers: int = option_field(
         type=click.IntRange(0, 9), default=DEFAULT_REQUEST.routers, help="Number of MySQL Routers."
     )
-    storage: str = option_field(type=QUANTITY, default=DEFAULT_REQUEST.storage, help="Volume size of each server.")
+    storage: str | None = option_field(spec_options.storage)
     version: str | None = option_field(
         type=VERSION,
         default=None,

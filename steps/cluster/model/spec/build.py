@@ -28,7 +28,7 @@ from steps.cluster.model.spec.containers import (
     server_memory,
 )
 from steps.cluster.model.spec.copy import copy_of, separate_keyring, spec_for
-from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest, my_cnf, new_cluster, release_of
+from steps.cluster.model.spec.innodbcluster import ClusterRequest, my_cnf, new_cluster, release_of
 from steps.cluster.model.spec.merge import merge_specs, with_settings
 from steps.cluster.model.spec.profiles import Profiles
 from steps.cluster.model.spec.source import SourceSpec
@@ -79,7 +79,7 @@ def _parameters(request: ClusterRequest) -> Object:
         layer["version"] = release_of(request.version)
     if mycnf := request.mycnf and my_cnf(request.mycnf):
         layer["mycnf"] = mycnf
-    if request.storage != DEFAULT_REQUEST.storage:
+    if request.overrides_storage:
         layer |= spec_with_size(request.storage)
     if request.storage_class:
         layer.setdefault("datadirVolumeClaimTemplate", {})["storageClassName"] = request.storage_class

@@ -44,6 +44,7 @@ class ClusterRequest:
         binlogs: "on", "off" or "keep".
         join_guard: "on", "off" or "keep".
         profile: Names of profiles, separated by commas. Only `build_cluster` applies it and the three fields before it.
+        is_storage_given: Whether the user has set `storage`, possibly to the default size.
     """
 
     servers: int
@@ -60,6 +61,12 @@ class ClusterRequest:
     memory: str = ""
     storage_class: str = ""
     profile: str = ""
+    is_storage_given: bool = False
+
+    @property
+    def overrides_storage(self) -> bool:
+        """Whether `storage` takes precedence over the size in a profile, a copied spec or existing claims."""
+        return self.is_storage_given or self.storage != DEFAULT_REQUEST.storage
 
     @property
     def labels(self) -> dict[str, str]:

@@ -9,6 +9,7 @@ import click
 from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, QUANTITY, ClusterRequest
 from steps.core.declare import option
 from steps.core.parameters import Text
+from steps.core.template_version import is_template_before
 
 MEMORY = Text("an amount of memory", "0-9.kKMGTPi", 20, first="0-9", form="size", example="4Gi")
 SIZE_HELP = "CPU, memory, volume and buffer sizes of each server."
@@ -16,7 +17,13 @@ SIZE_HELP = "CPU, memory, volume and buffer sizes of each server."
 servers = option(
     "--servers", type=click.IntRange(1, 9), default=3, help="Number of MySQL servers. An odd number is recommended."
 )
-storage = option("--storage", type=QUANTITY, default="5Gi", help="Volume size of each server in a new cluster.")
+storage = option(
+    "--storage",
+    type=QUANTITY,
+    default=None,
+    help="Volume size of each new server. If empty, a profile or a copied spec sets it, or else it is "
+    f"{DEFAULT_REQUEST.storage}.",
+)
 cpu = option(
     "--cpu",
     type=Text("an amount of CPU", "0-9A-Za-z. ", 16, first="0-9.", example="500m"),
@@ -49,4 +56,6 @@ profile = option(
 def request_of(options: object) -> ClusterRequest:
     """Return the cluster that the options of a step request. Options that it lacks have their defaults."""
     values = {each.name: getattr(options, each.name, None) for each in fields(ClusterRequest)}
-    return replace(DEFAULT_REQUEST, **{name: value for name, value in values.items() if value is not None})
+    # Older templates pass the default size if the user has omitted it, which must not shrink a copy's volumes.
+    values["is_storage_given"] = bool(values["storage"]) and not is_template_before("0.9.0")
+    return replace(DEFAULT_REQUEST, **{name: value for name, value in values.items() if value not in (None, "")})

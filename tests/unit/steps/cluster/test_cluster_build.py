@@ -1,5 +1,7 @@
 """Tests the layers, sizes and profiles of a new cluster's spec."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from steps.backups.like import sized_like
@@ -10,6 +12,7 @@ from steps.cluster.model.spec import sizing
 from steps.cluster.model.spec.amounts import GIB, MIB
 from steps.cluster.model.spec.build import build_cluster
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, compare, new_cluster
+from steps.cluster.model.spec.options import request_of
 from steps.cluster.model.spec.profiles import BUILT_IN, Profiles, parse_profile
 from steps.cluster.model.spec.source import SourceSpec
 from steps.core.errors import BadParameters, Refused
@@ -45,6 +48,22 @@ def test_later_layer_wins_and_keeps_the_other_settings(count):
     cluster = build(**{key: value for each in layers[:count] for key, value in each.items()})
     assert (class_in_spec(cluster), size_in_spec(cluster)) == (f"class-{count}", f"{count}0Gi")
     assert settings_of(cluster.mycnf) == {"wait_timeout": str(count)} | {f"own_{n + 1}": "1" for n in range(count)}
+
+
+@pytest.mark.parametrize(
+    ("storage", "template_version", "is_used"),
+    [("5Gi", "0.9.0", True), (None, "0.9.0", False), ("", "0.9.0", False), ("5Gi", "0.8.0", False), ("5Gi", "", False)],
+)
+def test_default_size_overrides_other_layers_only_if_the_user_has_set_it(
+    monkeypatch, storage, template_version, is_used
+):
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "run")
+    monkeypatch.setenv("TIPHYS_TEMPLATE_VERSION", template_version)
+    request = request_of(SimpleNamespace(storage=storage))
+    source = SourceSpec("old", layer(9))
+    with_profile = build_cluster("shop", request, Profiles(layer(1), ()))
+    copy = build_cluster("shop", sized_like(source, request), Profiles({}, ()), source)
+    assert [size_in_spec(with_profile), size_in_spec(copy)] == (["5Gi", "5Gi"] if is_used else ["10Gi", "90Gi"])
 
 
 def test_storage_that_equals_the_source_wins_over_a_profile():
