@@ -38,24 +38,15 @@ exclude_docs: |
 not_in_nav: |
   repository/*
   runbooks/*
-  # Released programs print these addresses, so each page points to its successor.
+  # Released programs, manifests or settings name these pages, so each points to its successor.
   /auto-repair.md
-  /busy-switch.md
   /deleted-cluster.md
-  /game-day.md
+  /github.md
   /gitops.md
   /kustomize.md
-  /multi-primary.md
-  /node-drain-drill.md
   /physical-restore.md
   /profiles.md
-  /replace-tables.md
-  /rolling-restart.md
-  /set-config.md
-  /storage.md
-  /teams.md
-  /tls.md
-  /wrong-rows.md
+  /verify-backup.md
 
 validation:
   omitted_files: warn
@@ -75,9 +66,11 @@ nav:
       - install.md
       - helm.md
       - platforms.md
+      - teams.md
       - s3.md
       - backup-volume.md
       - shared-bucket.md
+      - tls.md
       - upgrade.md
   - Move in:
       - import.md
@@ -129,6 +122,8 @@ nav:
       - alerts.md
   - Drill:
       - failover-drill.md
+      - node-drain-drill.md
+      - game-day.md
       - reports.md
   - Reference:
       - runbooks.md

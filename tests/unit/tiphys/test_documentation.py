@@ -285,8 +285,9 @@ def test_install_instructions_have_the_required_versions_and_the_current_image_t
     assert set(re.findall(r"tiphys-step:(\S+)", text)) == {version("tiphys")}
 
 
-def test_heading_named_in_the_install_output_of_earlier_releases_exists() -> None:
-    assert exists("docs/install.md#opt-clusters-in", PROJECT / "README.md")
+def test_addresses_named_by_earlier_releases_exist() -> None:
+    _comment, *addresses = (PROJECT / "tests/data/released-addresses.txt").read_text().splitlines()
+    assert addresses and [each for each in addresses if not exists(each, PROJECT / "README.md")] == []
 
 
 def test_figures_in_the_readme_are_those_of_the_benchmarks() -> None:
