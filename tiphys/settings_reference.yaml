@@ -27,7 +27,7 @@
       [approval](safety.md#approval).
     tiphys.dev/protected: >-
       Any value other than `off`, `false` or `no` makes [every change](safety.md#protected-clusters) need an approval.
-    tiphys.dev/game-day: "`on` enables a weekly [game day](failover-drill.md#game-day)."
+    tiphys.dev/game-day: "`on` enables a weekly [game day](game-day.md)."
     tiphys.dev/compare-members: "`on` enables a weekly [comparison of the members](compare-members.md#every-week)."
     tiphys.dev/join-guard: "`on` keeps the [join guard](join-guard.md) running."
     tiphys.dev/incidents: >-
@@ -50,7 +50,7 @@
     tiphys.dev/prune-backups: The [retention rules](prune.md), such as `keep-daily=14 keep-monthly=12`.
     tiphys.dev/archive-binlogs: The parameters of the [binlog archiver](binlogs.md), such as `max-lag-seconds=60`.
     tiphys.dev/mirror-backups: The parameters of a [mirror](mirror.md) that follows continuously, such as `to-bucket=offsite`.
-    tiphys.dev/game-day: The parameters of the weekly [game day](failover-drill.md#every-week).
+    tiphys.dev/game-day: The parameters of the weekly [game day](game-day.md#every-week).
     tiphys.dev/compare-members: The parameters of the weekly [comparison](compare-members.md#every-week).
     tiphys.dev/app-url: The default URL for measuring [application downtime](reports.md#application-downtime).
     tiphys.dev/auto-repair: The runbooks that may [start automatically](advice.md#automatic-repairs), separated by commas or spaces.
@@ -72,7 +72,7 @@
     auto-repair: The same switch for [automatic repairs](advice.md#automatic-repairs).
     max-concurrent-runs: The number of [slots](safety.md#locks) for work across all clusters.
     max-concurrent-dry-runs: The number of slots for dry runs.
-    mysql-tls-verify: "`on` [verifies the certificates](platforms.md#tls) of MySQL servers and Routers."
+    mysql-tls-verify: "`on` [verifies the certificates](tls.md) of MySQL servers and Routers."
     require-encryption: "`on` [refuses unencrypted data](backups.md#require-encryption). An invalid value counts as `on`."
     clone-networks: >-
       Further addresses or networks, separated by commas, that may clone a backup during a
@@ -195,7 +195,7 @@
     profiles: The [profiles](deploy.md#profiles) of new clusters, by name.
     argo.instanceID: The [instance ID](install.md#argos-settings) of Argo's controller.
     delegation.enabled: "`true` adds the policy and the Roles of [delegation](access.md#upgrades-and-removal)."
-    nodePermissions.enabled: "`true` grants the [node permissions](shared-bucket.md#node-permissions). Read their warning first."
+    nodePermissions.enabled: "`true` grants the [node permissions](teams.md#node-permissions). Read their warning first."
     events.enabled: "`true` installs the [webhook](webhook.md), which needs Argo Events."
     events.namespace: The namespace of a [shared bus](webhook.md#a-shared-bus). By default, the chart creates a bus.
     events.existingSecret: Another name for the Secret with the webhook's token.
