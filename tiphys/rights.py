@@ -120,6 +120,10 @@ def rights_page(objects: Iterable[Object], overlays: Mapping[str, int]) -> str:
         if step.get("outputs", {}).get("artifacts")
         or any(each["name"] in _S3_VARIABLES for each in step.get("container", {}).get("env", []))
     }
+    granted = [rights_of(account, manifests) for account in accounts]
+    holders = Counter(role for rights in granted for role in {right.role for right in rights})
+    # A role with the name of an account is listed in that account's section.
+    shared = sorted(role for role, count in holders.items() if count > 1 and role not in accounts)
     parts = [
         _HEAD,
         "| ServiceAccount | namespace permissions | cluster-wide permissions | roles |",
@@ -142,7 +146,8 @@ def rights_page(objects: Iterable[Object], overlays: Mapping[str, int]) -> str:
         *(f"| `{name}` | {count} |" for name, count in sorted(overlays.items())),
         "",
         _broad_permissions(accounts, manifests),
-        *(_section(account, manifests, set(accounts) - {account}) for account in accounts),
+        *(_section(account, manifests, {*accounts, *shared} - {account}) for account in accounts),
+        *(_shared_section(role, granted) for role in shared),
     ]
     return "\n".join(parts)
 
@@ -167,23 +172,31 @@ def _broad_permissions(accounts: list[str], objects: list[Object]) -> str:
     return "## Broad permissions\n\n| any object of | verb | ServiceAccounts |\n| --- | --- | --- |\n" + "".join(rows)
 
 
-def _section(account: str, objects: list[Object], other_accounts: set[str]) -> str:
+def _section(account: str, objects: list[Object], shared_roles: set[str]) -> str:
+    """Return an account's section, which only links to the `shared_roles` because they have their own."""
     rights = rights_of(account, objects)
     used_by = ", ".join(users(account, objects)) or "no object in the base"
     lines = [f"## {account}", "", f"Used by {used_by}.", ""]
     if not rights:
         return "\n".join([*lines, "It has no permissions.", ""])
-    if shared := sorted({right.role for right in rights} & other_accounts):
-        lines += [f"It also has the roles {', '.join(f'[`{role}`](#{role})' for role in shared)}.", ""]
-    lines += ["| scope | resource | names | verbs | role |", "| --- | --- | --- | --- | --- |"]
-    grouped: dict[tuple[bool, str, str, tuple[str, ...], str], list[str]] = {}
-    for right in (each for each in rights if each.role not in shared):
-        grouped.setdefault((right.everywhere, right.group, right.resource, right.names, right.role), []).append(
-            right.verb
-        )
-    for (everywhere, group, resource, names, role), verbs in grouped.items():
-        scope = "cluster" if everywhere else "namespace"
-        full = f"{resource}.{group}" if group else resource
-        named = ", ".join(f"`{name}`" for name in names) or "any"
-        lines.append(f"| {scope} | `{full}` | {named} | {', '.join(verbs)} | `{role}` |")
-    return "\n".join([*lines, ""])
+    if shared := sorted({right.role for right in rights} & shared_roles):
+        lines += [f"Shared roles: {', '.join(f'[`{role}`](#{role})' for role in shared)}.", ""]
+    if own := [right for right in rights if right.role not in shared]:
+        lines.append(_table(own))
+    return "\n".join(lines)
+
+
+def _shared_section(role: str, granted: list[list[Right]]) -> str:
+    rights = {right for each in granted for right in each if right.role == role}
+    return f"## {role}\n\nSeveral accounts have this role.\n\n{_table(rights)}"
+
+
+def _table(rights: Iterable[Right]) -> str:
+    verbs: dict[str, set[str]] = {}
+    for right in sorted(rights):
+        resource = f"{right.resource}.{right.group}" if right.group else right.resource
+        scope = " (cluster-wide)" if right.everywhere else ""
+        names = ", ".join(f"`{name}`" for name in right.names) or "any"
+        verbs.setdefault(f"`{resource}`{scope} | {names}", set()).add(right.verb)
+    rows = [f"| {objects} | {', '.join(sorted(each))} |\n" for objects, each in verbs.items()]
+    return "| resource | names | verbs |\n| --- | --- | --- |\n" + "".join(rows)

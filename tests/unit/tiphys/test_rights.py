@@ -43,10 +43,17 @@ def test_permission_granted_by_two_roles_counts_once() -> None:
     page = rights.rights_page(OBJECTS, {"large": 99})
     assert "| [`one`](#one) | 5 | 1 | `again`, `named`, `nodes`, `read` |" in page
     assert "| [`idle`](#idle) | 0 | 0 | none |" in page and "It has no permissions." in page
-    assert "| namespace | `secrets` | `key` | get | `named` |" in page
+    assert "| `secrets` | `key` | get |" in page and "| `nodes` (cluster-wide) | any | patch |" in page
     assert "| --- |\n| `nodes` (cluster-wide) | patch | `one` |\n\n" in page, "the only broad permission"
     assert "Used by Sensor `bell`, `drill`." in page
     assert f"| all | {len(OBJECTS)} |" in page and "| `large` | 99 |" in page
+
+
+def test_role_of_several_accounts_is_listed_once() -> None:
+    page = rights.rights_page([*OBJECTS, binding("RoleBinding", "named", "idle")], {})
+    accounts, _, shared = page.partition("## named\n")
+    assert accounts.count("Shared roles: [`named`](#named).") == 2
+    assert "`key`" not in accounts and "| `secrets` | `key` | get |" in shared
 
 
 def test_project_permissions_page_matches_the_roles() -> None:
