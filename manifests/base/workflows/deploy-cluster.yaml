@@ -41,8 +41,8 @@ spec:
         description: Server settings of a new cluster, as name=value pairs separated by semicolons. If empty, the defaults apply.
         value: ''
       - name: storage
-        description: Volume size of each server in a new cluster.
-        value: "5Gi"
+        description: Volume size of each new server. If empty, a profile or a copied spec sets it, or else it is 5Gi.
+        value: ''
       - name: environment
         description: Purpose of the cluster. In production, drills need an approval. With keep, an existing cluster is not changed, and a new one is set to test.
         enum:
@@ -1112,7 +1112,7 @@ spec:
           - name: mycnf
             value: ''
           - name: storage
-            value: "5Gi"
+            value: ''
           - name: environment
             value: keep
           - name: drills

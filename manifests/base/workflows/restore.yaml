@@ -104,8 +104,8 @@ spec:
         description: 'New cluster: server settings of a new cluster, as name=value pairs separated by semicolons. They are added to the backup''s settings.'
         value: ''
       - name: storage
-        description: 'New cluster: volume size of each server in a new cluster.'
-        value: "5Gi"
+        description: 'New cluster: volume size of each new server. If empty, a profile or a copied spec sets it, or else it is 5Gi.'
+        value: ''
       - name: environment
         description: 'New cluster: purpose of the cluster. In production, drills need an approval. With keep, an existing cluster is not changed, and a new one is set to test.'
         enum:
@@ -515,7 +515,7 @@ spec:
               default: ''
               path: /tmp/outputs/routers
           - name: storage
-            description: Volume size for deploy-cluster.
+            description: Volume size for deploy-cluster, or empty to let it choose.
             valueFrom:
               default: ''
               path: /tmp/outputs/storage
@@ -2895,7 +2895,7 @@ spec:
           - name: mycnf
             value: ''
           - name: storage
-            value: "5Gi"
+            value: ''
           - name: environment
             value: keep
           - name: drills

@@ -452,7 +452,7 @@ spec:
             {name='servers',kind='integer',may_be_empty=true,least=1,most=9,default='',spelling='number'},
             {name='routers',kind='integer',may_be_empty=true,least=0,most=9,default='',spelling='number'},
             {name='version',kind='text',may_be_empty=true,default='',spelling='version',text=t[3]},
-            {name='storage',kind='text',default='5Gi',spelling='size',text=t[4]},
+            {name='storage',kind='text',may_be_empty=true,default='',spelling='size',text=t[4]},
             {name='timeout-seconds',kind='integer',may_be_empty=true,least=10,most=7200,default='',spelling='seconds'},
             {name='cpu',kind='text',may_be_empty=true,default='',text=t[5]},
             {name='memory',kind='text',may_be_empty=true,default='',spelling='size',text=t[6]},
