@@ -23,6 +23,8 @@ from steps.backups.restoring.load import check_empty, check_tables, is_older
 from steps.backups.restoring.stored_request import CHOSEN, Parameters, encode
 from steps.backups.restoring.stranded_servers import wait_for_servers
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.operator.data_volumes import size_in_spec
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import options as spec_options
 from steps.cluster.model.spec.build import describe_size
 from steps.cluster.model.spec.copy import lacking, spec_for
@@ -60,9 +62,7 @@ class FindBackupOutputs:
         "Settings for deploy-cluster: the requested ones plus those of the source server.", default=""
     )
     routers: int = parameter("Router count for deploy-cluster.", default=DEFAULT_REQUEST.routers)
-    storage: str = parameter(
-        "Volume size for deploy-cluster, or empty to let it choose.", default=DEFAULT_REQUEST.storage
-    )
+    storage: str = parameter("Volume size for deploy-cluster.", default=DEFAULT_REQUEST.storage)
     overrides: str = parameter("Settings for create-copy, which replace those of the copied mycnf.", default="")
     not_copied: str = parameter(
         "Parts of the source's InnoDBCluster that the new cluster lacks, separated by commas.",
@@ -208,7 +208,7 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
         servers=1 if cloning and can_start_alone(kube, cluster) else deployment.request.servers,
         mycnf=deployment.request.mycnf,
         routers=deployment.request.routers,
-        storage=deployment.request.storage if deployment.request.overrides_storage else "",
+        storage=_volume_size(deployment.request, resource),
         overrides=deployment.overrides,
         not_copied=", ".join([*deployment.not_copied, *unapplied]),
         size=describe_size(resource),
@@ -250,11 +250,18 @@ def _physical_outputs(new: NewCluster, name: str, *, alone: bool, recovery: bool
         version="",
         servers=servers,
         routers=wanted.routers,
-        storage=wanted.storage if wanted.overrides_storage else "",
+        storage=_volume_size(wanted, resource),
         not_copied=", ".join(lacks),
         kind=PHYSICAL,
         size=describe_size(resource),
     )
+
+
+def _volume_size(request: ClusterRequest, resource: Cluster) -> str:
+    if request.overrides_storage:
+        return request.storage
+    # deploy-cluster takes any size as given, so the default would override that of a profile.
+    return size_in_spec(resource) or request.storage
 
 
 def _version(plan: RestorePlan, requested: str | None) -> str:

@@ -235,7 +235,7 @@ def test_privileged_spec_is_accepted_only_from_an_encrypted_backup(kube, back_up
 def test_restore_without_like_keeps_its_defaults_and_names_what_the_copy_lacks(back_up, capsys):
     back_up(chart_cluster(PRODUCTION))
     found = run(find_backup)
-    assert (found.servers, found.routers, found.storage, found.mycnf) == (3, 2, "", "")
+    assert (found.servers, found.routers, found.storage, found.mycnf) == (3, 2, "5Gi", "")
     lacks = {"TLS certificates", "mycnf", "serviceAccountName", "podSpec.tolerations", "keyring", "readReplicas"}
     assert lacks <= set(found.not_copied.split(", "))
     events = [json.loads(line) for line in capsys.readouterr().err.splitlines()]
