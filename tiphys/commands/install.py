@@ -188,6 +188,7 @@ def install(  # noqa: C901
     loaded = pack.load(options, kube.namespace)
     objects = loaded.objects
     restart_for_new_keys(objects, s3)
+    bus.keep_stream_config(kube, objects)
     s3_secrets = credentials.s3_objects(s3, options.own_repository) if s3 else []
     if not skip_checks:
         _check_cluster(kube, objects, s3, then_wait and not (dry_run or diff))

@@ -56,6 +56,19 @@ class Replacement:
         )
 
 
+def keep_stream_config(kube: Kube, objects: list[Object]) -> None:
+    """Give the EventBus in `objects` its live `streamConfig`, unless the bus must be replaced anyway.
+
+    The validating webhook of Argo Events rejects any change of that field (pkg/webhook/validator/eventbus.go).
+    """
+    for wanted in (each for each in objects if each["kind"] == "EventBus"):
+        live = existing.find(kube, ARGO, "EventBus", wanted["metadata"]["name"])
+        if live is None or not _has_limit(live) or _replicas(live) != _replicas(wanted):
+            continue
+        if not _volume_differs(kube, live, _requested_volume(wanted)):
+            wanted["spec"]["jetstream"]["streamConfig"] = live["spec"]["jetstream"]["streamConfig"]
+
+
 def find_replacement(kube: Kube, plan: Plan) -> Replacement | None:
     """Return the EventBus that must be replaced because it cannot be changed in place, or None.
 

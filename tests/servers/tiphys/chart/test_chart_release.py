@@ -55,10 +55,14 @@ def test_upgrade_and_rollback_keep_the_kill_switch_and_the_journals(helm: Helm, 
     def lost() -> list[str]:
         return [name for name, entries in changes.items() if not entries.items() <= data(name).items()]
 
+    old_stream = {"streamConfig": "replicas: 1\nmaxBytes: 134217728\n"}
+    call(own_api, "PATCH", f"{ARGO}/eventbus/default", {"spec": {"jetstream": old_stream}})
+
     # Add a label, so that the upgrade has to update all three ConfigMaps.
     changed = {"events": {"enabled": True}, "settings": {"max-concurrent-runs": 8}, "commonLabels": {"team": "a"}}
     run("upgrade", "tiphys", CHART, "--disable-openapi-validation", **changed)
     assert data("tiphys-settings")["max-concurrent-runs"] == "8"
+    assert old_stream.items() <= call(own_api, "GET", f"{ARGO}/eventbus/default")["spec"]["jetstream"].items()
     assert lost() == []
     assert call(own_api, "GET", "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings")["items"] == []
 

@@ -86,6 +86,18 @@ def test_bus_without_a_size_limit_is_replaced_unless_others_use_it(kube: Kube) -
     assert "replaced" not in install("-n team-a --force-conflicts")
 
 
+def test_bus_keeps_its_stream_config_unless_it_is_replaced(kube: Kube) -> None:
+    install("-n team-a")
+    start_bus(kube, "2Gi")
+    own = named(ARGO, "EventBus", "default")
+    old = "replicas: 1\nmaxBytes: 134217728\n"
+    patch = {"spec": {"jetstream": {"streamConfig": old}}}
+    kube.call("PATCH", kube.path_of(own), patch, content_type="application/merge-patch+json")
+    assert "replaced" not in install("-n team-a")
+    assert live(kube, own)["spec"]["jetstream"]["streamConfig"] == old
+    assert "maxMsgs" in install("-n team-a --diff --values -", stdin="eventBus: {persistence: {size: 5Gi}}")
+
+
 def test_install_is_refused_if_the_bus_cannot_get_a_volume(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(doctor, "examine", lambda *_: [Finding("storage-class", ERROR, "no default storage class")])
     assert "set eventBus.persistence.storageClass" in tiphys("install -n team-a", code=1)
