@@ -49,7 +49,7 @@ class Advice:
     Attributes:
         reason: Full sentences that say why. If the risk is a loss of data, they say what would be lost.
         runbook: The runbook to submit, or empty if a person must act.
-        parameters: All parameters of that run, without placeholders.
+        parameters: The parameters of that run, without placeholders. Those that have their default may be omitted.
         manual: What a person must do, or empty if a runbook does it.
         waits: Whether a person would only have to wait. If it is None, `manual` says so, as it did in 0.4.0.
         cluster: The cluster that a person must attend to, if known. A run has it in `parameters`.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Mapping
 from urllib.parse import quote, urlencode
 
 import click
@@ -13,6 +14,13 @@ from steps.core.parameters import as_text, describe
 from steps.core.runbook import declarations
 
 UI_VARIABLE = "TIPHYS_ARGO_UI_URL"
+_BORROWED_STEPS = {
+    "create-standby": ("restore", "deploy-cluster"),
+    "failover-drill": ("drill-report",),
+    "node-drain-drill": ("drill-report",),
+    "restore": ("deploy-cluster",),
+}
+"""The steps from which a runbook's template takes the parameters that its own steps lack."""
 
 
 def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: object) -> Advice:
@@ -39,6 +47,24 @@ def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: o
         except click.BadParameter as error:
             raise ValueError(f"the advice to run {runbook} is invalid: {error.format_message()}") from error
     return Advice(reason=reason, risk=risk, runbook=runbook, parameters=values)
+
+
+def without_defaults(runbook: str, parameters: Mapping[str, str]) -> dict[str, str]:
+    """Return the parameters that a request must state, because the runbook's template has another default."""
+    from steps.core.registry import find_step, steps_of
+
+    if runbook not in declarations():
+        # A step may not read templates, and even an empty value can override a default of a custom one.
+        return dict(parameters)
+
+    defaults: dict[str, str | None] = {}
+    for step in [*steps_of(runbook), *map(find_step, _BORROWED_STEPS.get(runbook, ()))]:
+        for each in step.parameters:
+            defaults.setdefault(each.name, each.default)
+    if defaults.get("dry-run") == "true":
+        # The reader must see that the command changes nothing, and `is_dry_run` reads only a run's own arguments.
+        del defaults["dry-run"]
+    return {name: value for name, value in parameters.items() if value != defaults.get(name)}
 
 
 def ui_address(setting: str) -> str:

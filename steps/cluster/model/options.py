@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Protocol, TypeVar
 
 import click
@@ -14,7 +14,7 @@ from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text, as_text
 from steps.core.registry import steps_of
-from steps.core.submission import submit
+from steps.core.submission import submit, without_defaults
 
 workflow = option(
     "--workflow",
@@ -110,6 +110,7 @@ def resubmit(runbook: str, options: object, reason: str, risk: Risk = Risk.NONE,
     values["dry_run"] = changes.get("dry_run", False)
     needs_pause = values.pop("sync_paused", False)
     run = submit(runbook, reason, risk, **values)
+    run = replace(run, parameters=without_defaults(runbook, run.parameters))
     if not needs_pause:
         return run
     command = f"{run.command(vars(options)['namespace'])} -p sync-paused=true"

@@ -14,6 +14,7 @@ from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import as_text
 from steps.core.runbook import Declaration, declarations
+from steps.core.submission import without_defaults
 from steps.core.threads import start_daemon
 
 DIAGNOSIS_SECONDS = 60
@@ -45,7 +46,8 @@ def _contained(values: Mapping[str, Any], read: Callable[[client.Kube], list[Adv
 
 
 def _real_run(kube: client.Kube, runbook: str, declaration: Declaration | None, values: Mapping[str, Any]) -> Advice:
-    parameters = arguments_of(kube.get("workflows", os.environ["TIPHYS_WORKFLOW"])) | {"dry-run": "false"}
+    arguments = arguments_of(kube.get("workflows", os.environ["TIPHYS_WORKFLOW"]))
+    parameters = without_defaults(runbook, arguments | {"dry-run": "false"})
     reason, risk = "The dry run found no obstacle.", Risk.NONE
     may_lose_data = declaration is None or "data" in declaration.changes or not declaration.needs_approval
     # A restore with `create` refuses a cluster that has data, unless it may replace or abandon something.

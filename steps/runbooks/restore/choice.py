@@ -18,6 +18,7 @@ from steps.cluster.model import client, standby_role
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import AWAITS_APPROVAL, Approval
 from steps.core.declare import RUNBOOK
+from steps.core.submission import without_defaults
 from steps.orchestration.frame.change import Plan
 from steps.runbooks.restore import request
 from steps.runbooks.restore.options import BackupSelection, NewClusterOptions
@@ -67,7 +68,8 @@ class BackupChoice(Generic[Options]):
         names = {each.name.replace("_", "-") for each in fields(NewClusterOptions)} - {"namespace", "workflow"}
         name = os.environ.get("TIPHYS_WORKFLOW")
         run = self.kube.find("workflows", name) if name else None
-        return {key: value for key, value in arguments_of(run or {}).items() if value and key in names}
+        arguments = without_defaults("restore", arguments_of(run or {}))
+        return {key: value for key, value in arguments.items() if value and key in names}
 
     def plan_recovery(self, physical: Collection[str], parameters: Parameters | None = None) -> None:
         """Choose the binlogs and their backup, if the options have a recovery target. See `find_plan`."""

@@ -11,6 +11,7 @@ from steps.cluster.model.policy.declaration import PROTECTED
 from steps.core.errors import Refused
 from steps.core.runbook import declarations
 from tests.help.scenarios.platform_run import wait_for
+from tests.help.workflows.rendered_templates import built
 from tests.scenarios.conformance.conformance_case import exit_codes, nodes, rollback_pods
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS, WORK_TABLES
 
@@ -38,7 +39,8 @@ def test_dry_run_changes_nothing(case):
     assert not rollback_pods(done)
     if case.declaration.name != "repair-cluster":
         assert done.next[0]["runbook"] == case.declaration.name
-        assert done.next[0]["parameters"] == arguments_of(done.workflow) | {"dry-run": "false"}
+        defaults = arguments_of(built(case.declaration.name))
+        assert defaults | done.next[0]["parameters"] == defaults | arguments_of(done.workflow) | {"dry-run": "false"}
 
 
 @runbooks(lambda declaration: declaration.needs_approval)

@@ -34,6 +34,7 @@ from steps.core.advice import Advice
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import log
+from steps.core.submission import without_defaults
 from steps.core.text import sentence
 
 _DEFAULT_TEMPLATE = "{service}.{namespace}.svc.{domain}"
@@ -110,7 +111,8 @@ def _repeat_with_memory(kube: Kube, reason: str, memory: str) -> list[Advice]:
     run = kube.find("workflows", name) if name else None
     if not run or not template_of(run):
         return []
-    return [Advice(reason=reason, runbook=template_of(run), parameters=arguments_of(run) | {"memory": memory})]
+    parameters = without_defaults(template_of(run), arguments_of(run) | {"memory": memory})
+    return [Advice(reason=reason, runbook=template_of(run), parameters=parameters)]
 
 
 def _memory_limit(resource: Cluster) -> int:

@@ -7,11 +7,14 @@ import pytest
 from steps.cluster.model import client
 from steps.cluster.model.policy.protection import ASKS
 from steps.cluster.model.resource import Cluster
-from steps.core.advice import dumps, loads
+from steps.core.advice import CLAIMS, dumps, loads
+from steps.core.runbook import declarations
 from steps.core.submission import submit
 from steps.orchestration.diagnosis import diagnose
 from steps.orchestration.diagnosis.causes import then_check, wait_then_check
 from steps.orchestration.diagnosis.follow_up import follow_up
+from tests.help.workflows.rendered_templates import built
+from tiphys.argo.arguments import workflow
 
 VALUES = {"namespace": "shop", "cluster": "db", "keep": "0", "dry_run": False}
 PURGE = submit("purge-binlogs", "The volume is full.", cluster="db", keep=0)
@@ -27,6 +30,37 @@ def advised(monkeypatch, tmp_path):
     monkeypatch.setattr(client, "connect", lambda namespace: kube)
     monkeypatch.setattr(diagnose, "diagnose_cluster", lambda kube, name: diagnose.Diagnosis(advice=entries))
     return entries
+
+
+@pytest.fixture
+def real_run(monkeypatch, tmp_path):
+    """A function that returns the advice after a dry run with the given arguments."""
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "dry")
+
+    def advice_after(runbook, arguments):
+        run = workflow(runbook, {**arguments, "cluster": "db", "dry-run": "true"})
+        monkeypatch.setattr(client, "connect", lambda namespace: SimpleNamespace(get=lambda kind, name: run))
+        [entry] = follow_up(runbook, VALUES | {"dry_run": True}, is_refused=False)
+        return entry
+
+    return advice_after
+
+
+@pytest.mark.parametrize("runbook", [name for name, each in declarations().items() if each.dry_run])
+def test_real_run_omits_exactly_the_defaults_of_the_template(real_run, runbook):
+    declared = built(runbook)["spec"]["arguments"]["parameters"]
+    defaults = {each["name"]: each["value"] for each in declared if "value" in each}
+    needed = {"cluster": "db", "dry-run": "false"} if defaults["dry-run"] == "true" else {"cluster": "db"}
+    assert real_run(runbook, defaults).parameters == needed
+    # An explicit value stays, even if it is empty, zero or the default of another runbook.
+    for value in ("", "0", "false", "900"):
+        others = {name: value for name in defaults if defaults[name] != value and name not in ("dry-run", *CLAIMS)}
+        assert real_run(runbook, others).parameters == others | needed
+
+
+def test_real_run_of_a_custom_runbook_keeps_every_argument(real_run):
+    assert real_run("ours", {"tables": ""}).parameters == {"cluster": "db", "tables": "", "dry-run": "false"}
 
 
 def test_cure_never_advises_itself(advised):

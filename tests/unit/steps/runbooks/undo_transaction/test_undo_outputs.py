@@ -51,7 +51,7 @@ def test_released_decorators_declare_the_options_of_the_step():
     assert [*(each.name for each in command.params), "accept"] == [each.name for each in undo_transaction.params]
 
 
-@pytest.mark.parametrize("lifted_by", [{"accept": "missing-cascades"}, {"batch_rows": 5000}])
+@pytest.mark.parametrize("lifted_by", [{"accept": "missing-cascades"}, {"batch_rows": 6000}])
 def test_advice_keeps_the_options_but_not_a_long_gtid_set(lifted_by):
     def advised(gtid):
         options = UndoOptions(namespace="n", cluster="demo", workflow="w", gtid=gtid, rows_per_second=0)
