@@ -248,9 +248,12 @@ def wait_until(
     blocking = snapshot.blocking_pods() if snapshot else []
     stall = f", with no progress for {stall_seconds:.0f} s" if stall_seconds else ""
     readings = f"{attempts.describe()} {_SLOW_JOIN_ADVICE}" if attempts.describe() else ""
-    state = f"Timed out after {attempts.elapsed:.0f} s{stall}. Goal: {what}. Current state: {missing}."
-    blocked = f"Blocked by: {'; '.join(blocking)}." if blocking else ""
-    raise WaitTimedOut(" ".join(filter(None, [state, blocked, readings, advice])), readings)
+    # The first sentence names the cause, because the command line shows only that sentence as the reason for advice.
+    cause, *others = blocking or [missing]
+    failure = f"Timed out after {attempts.elapsed:.0f} s{stall}: {cause.rstrip('.')}. Goal: {what}."
+    state = f"Current state: {missing}." if blocking else ""
+    blocked = f"Also blocked by: {'; '.join(others)}." if others else ""
+    raise WaitTimedOut(" ".join(filter(None, [failure, state, blocked, readings, advice])), readings)
 
 
 def _observe(

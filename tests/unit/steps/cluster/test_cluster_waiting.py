@@ -47,7 +47,7 @@ def test_crash_looping_server_is_logged_once_and_named_in_the_error(capsys: pyte
     (logged,) = (item for item in lines if item["event"] == "pod-stuck")
     assert logged["pod"] == "demo-0" and logged["why"] == f"{reason.format(1)} mysql --previous"
     assert [item["missing"] for item in lines if item["event"] == "condition-unmet"] == ["1", "2", "3"]
-    with pytest.raises(TimedOut, match=f"Blocked by: pod demo-0 {reason.format(5)} mysql --previous"):
+    with pytest.raises(TimedOut, match=f"^Timed out after \\d+ s: pod demo-0 {reason.format(5)} mysql --previous"):
         wait_until(kube, "demo", root, lambda snapshot: "all", what="up", deadline=0, interval=0)
 
 
@@ -108,3 +108,6 @@ def test_crash_loop_ends_the_wait_only_for_a_new_cluster(fast_clock) -> None:
     found["status"]["createTime"] = "2026-01-01T00:00:00Z"
     with pytest.raises(TimedOut, match="Timed out after"):
         wait_until(kube, "demo", root, lambda snapshot: "all", what="up", deadline=0)
+    pods.clear()
+    with pytest.raises(TimedOut, match=r"^Timed out after \d+ s: no pod exists\. Goal: up\."):
+        wait_until(kube, "demo", root, lambda snapshot: "no pod exists", what="up", deadline=0)
