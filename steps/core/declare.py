@@ -283,6 +283,7 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
     set_step(str(command.name))
     started = time.monotonic()
     advice.take_offered()
+    advice.take_risk()
     take_caveats()
     log("step-started", **{key: value for key, value in values.items() if "password" not in key})
     try:

@@ -9,7 +9,7 @@ from typing import Any
 from steps.clients.kube.workflows import arguments_of
 from steps.cluster.model import client
 from steps.cluster.model.policy.protection import ASKS
-from steps.core.advice import CLAIMED, CLAIMS, Advice, Risk, check_cluster, manual
+from steps.core.advice import CLAIMED, CLAIMS, Advice, Risk, check_cluster, manual, take_risk
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import as_text
@@ -48,19 +48,29 @@ def _contained(values: Mapping[str, Any], read: Callable[[client.Kube], list[Adv
 def _real_run(kube: client.Kube, runbook: str, declaration: Declaration | None, values: Mapping[str, Any]) -> Advice:
     arguments = arguments_of(kube.get("workflows", os.environ["TIPHYS_WORKFLOW"]))
     parameters = without_defaults(runbook, arguments | {"dry-run": "false"})
-    reason, risk = "The dry run found no obstacle.", Risk.NONE
-    may_lose_data = declaration is None or "data" in declaration.changes or not declaration.needs_approval
-    # A restore with `create` refuses a cluster that has data, unless it may replace or abandon something.
-    only_creates = values.get("create") and not (values.get("replace") or values.get("abandon"))
-    if may_lose_data and not only_creates:
-        reason, risk = f"{reason} Anything that its plan deletes or replaces is lost.", Risk.DATA_LOSS
-    elif not may_lose_data and declaration and declaration.moves_primary:
-        risk = Risk.DOWNTIME
+    risk = _risk(declaration, values)
+    reason = "The dry run found no obstacle."
+    if risk is Risk.DATA_LOSS:
+        reason += " Anything that its plan deletes or replaces is lost."
     advice = Advice(reason=reason, risk=risk, runbook=runbook, parameters=parameters)
     if claims := [name for name in CLAIMS if parameters.get(name, "") not in ("", "false")]:
         action = f"Make sure that {CLAIMED[claims[0]]}, then run:\n{advice.command(kube.namespace)}"
         return manual(action, reason, risk)
     return advice
+
+
+def _risk(declaration: Declaration | None, values: Mapping[str, Any]) -> Risk:
+    """Return the risk of the dry run's plan or, if the step has noted none, the worst that the runbook can do."""
+    planned = take_risk()
+    if declaration and planned:
+        # A custom runbook is excluded, because its other steps can do more than this one has planned.
+        return planned
+    if values.get("create") and not (values.get("replace") or values.get("abandon")):
+        # A restore with `create` refuses a cluster that has data, unless it may replace or abandon something.
+        return Risk.NONE
+    if declaration is None or "data" in declaration.changes or not declaration.needs_approval:
+        return Risk.DATA_LOSS
+    return Risk.DOWNTIME if declaration.moves_primary else Risk.NONE
 
 
 def _remaining(kube: client.Kube, runbook: str, values: Mapping[str, Any]) -> list[Advice]:

@@ -47,7 +47,7 @@ from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.group import Group
 from steps.cluster.state.lost_quorum import make_way_for_repair
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
-from steps.core.advice import Advice, offer_only
+from steps.core.advice import Advice, Risk, note_risk, offer_only
 from steps.core.blocker import Blocker, split_blockers
 from steps.core.declare import RUNBOOK, TargetOptions
 from steps.core.errors import Refused, StepError, Temporary
@@ -96,6 +96,7 @@ class Plan(Generic[Found]):
         waits_for_move: False if the change cannot disturb a move from another server, although its runbook could.
         switches: Whether the change switches the primary, so that the plan must name the sessions in its way.
         blockers: Reasons to refuse that have their own advice. Those that `accept` names become warnings.
+        risk: What this plan can cost, for the advice after a dry run. The default is the worst that the runbook can do.
     """
 
     actions: Sequence[str] = ()
@@ -114,6 +115,7 @@ class Plan(Generic[Found]):
     waits_for_move: bool = True
     switches: bool = False
     blockers: Sequence[Blocker] = ()
+    risk: Risk | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -441,6 +443,7 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             plan = self._checked_for_start(plan)
         for warning in plan.warnings:
             log("warning-given", message=warning)
+        note_risk(plan.risk)
         return plan
 
     def _own_plan(self) -> Plan[Found]:

@@ -28,7 +28,7 @@ from steps.cluster.model.spec.source import SourceSpec
 from steps.cluster.model.standby_role import CREATE, FOLLOW, Role, change_role, role_of
 from steps.cluster.operations.standby_fence import control_primary, open_primary
 from steps.cluster.state.follower import FollowerStatus, status_of
-from steps.core.advice import offer
+from steps.core.advice import Risk, note_risk, offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import FoundCritical, Refused, Temporary, TimedOut
 from steps.core.log import log
@@ -75,6 +75,7 @@ def plan_standby(options: PlanOptions) -> PlanOutputs:
     """Choose the backup and the binlog history, or check that an existing cluster can follow. Nothing is changed."""
     kube = client.connect(options.namespace)
     start = find_start(kube, options)
+    note_risk(Risk.DATA_LOSS if options.skip_gtid else Risk.NONE)
     approval = Approval.of_change(options)
     heading = ""
     if options.dry_run:

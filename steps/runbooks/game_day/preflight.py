@@ -9,6 +9,7 @@ from steps.cluster.model import client
 from steps.cluster.model.policy.approval import Approval, ApprovalOutputs
 from steps.cluster.model.policy.declared import read_declarations
 from steps.cluster.model.policy.production import is_production
+from steps.core.advice import Risk, note_risk
 from steps.core.declare import parameter, step
 from steps.core.errors import Refused
 from steps.core.log import log
@@ -65,5 +66,6 @@ def game_day_preflight(options: PreflightOptions) -> GameDayPreflightOutputs:
     if approval.is_needed:
         text += " The approval covers only this list. Each drill chooses its pod or node when it starts."
     text = approval.bind(text, plan.scope(cluster, entries))
+    note_risk(Risk.DOWNTIME)  # The declaration has no disruption, because each drill is a run of its own.
     log("plan-made", plan=text, dry_run=options.dry_run)
     return GameDayPreflightOutputs(go=not options.dry_run, needs_approval=approval.is_needed, plan=text)

@@ -97,7 +97,8 @@ class _PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs, _Found]):
         scope = [f"purge files on {member.pod}" for member in state.members]
         scope += [f"purge what {reader.name} may need" for reader in state.readers if reader.accept in accepted]
         found = _Found(accepted=accepted, keep_seconds=keep_seconds, state=state, plans=plans, text=text)
-        return Plan(found=found, details=[text], scope=scope, may_grow="the number of files")
+        risk = Risk.DATA_LOSS if accepted else Risk.NONE  # Otherwise, every file that a reader needs is kept.
+        return Plan(found=found, details=[text], scope=scope, may_grow="the number of files", risk=risk)
 
     def refusal(self, plan: Plan[_Found], outputs: object) -> StepError:
         """Return the error, whose output `plan` has the reason even if the run is not dry."""

@@ -51,7 +51,7 @@ from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import Approval, ApprovalOutputs, Asks
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import read_restores
-from steps.core.advice import Risk, manual, offer
+from steps.core.advice import Risk, manual, note_risk, offer
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary
 from steps.core.log import log
@@ -158,11 +158,12 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
         raise Refused.because(reasons)
     live = find_primary(kube, options.cluster)
     go = not options.dry_run
+    risk = Risk.DATA_LOSS if options.replace else Risk.NONE
+    note_risk(risk)
     with closing(options.location(options.namespace).open(16)) as bucket:
         try:
             recovery = _find_plan(kube, bucket, options, options.backup, target)
         except UncertainTime as error:
-            risk = Risk.DATA_LOSS if options.replace else Risk.NONE
             error.advise(partial(resubmit, NAME, options, risk=risk, dry_run=options.dry_run))
             raise
         request, plan = _plan_request(bucket, live, recovery, patterns, options.replace)

@@ -113,6 +113,8 @@ class _ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found])
             text=resize.describe().removeprefix(f"{DRY_RUN} "),
             state={"storage": size, SUSPENDED: suspended and suspended.stored()},
             seconds=600 + self.options.timeout_seconds + RESTART_SECONDS * self.resource.server_count,
+            # Only the driver knows whether a file system needs a restart to grow.
+            risk=advice.Risk.DOWNTIME if resize.expand else advice.Risk.NONE,
         )
 
     def lock_refusals(self, found: _Found | None = None) -> list[str]:

@@ -26,6 +26,7 @@ from steps.clients.mysql.connection import Connection
 from steps.cluster.state.restores.recovery import read_recovery
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import REPLACE_PHASES, Restore
+from steps.core.advice import Risk
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.text import counted, join_names
@@ -89,6 +90,7 @@ def plan_restore(choice: BackupChoice[Any], target: Target | None) -> Plan[None]
         scope=scope,
         may_grow="the number of replayed transactions" if recovery else data.may_grow,
         details=_estimate(choice, name) if choice.is_read_only else [],
+        risk=data.risk,
     )
 
 
@@ -160,7 +162,8 @@ def plan_load(
         "Keep": kept,
     }
     may_grow = "the number of rows in the tables that are moved aside" if replaced else ""
-    return Plan(actions=_listed(groups), scope=scope, may_grow=may_grow)
+    risk = Risk.DATA_LOSS if replaced else Risk.NONE
+    return Plan(actions=_listed(groups), scope=scope, may_grow=may_grow, risk=risk)
 
 
 def _live_objects(connection: Connection, plan: RestorePlan) -> tuple[Objects, Objects]:

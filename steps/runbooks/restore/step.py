@@ -46,6 +46,7 @@ from steps.cluster.model.move_record import require_no_move
 from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST
 from steps.cluster.operations.join_guard_event import update_guard_events
 from steps.cluster.state.primary import primary_session
+from steps.core.advice import note_risk
 from steps.core.declare import option_field, step
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary
@@ -163,7 +164,9 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
     def preview(self) -> RestoreOutputs:
         """Return the outputs of a dry run, or of a run that asks for approval."""
         online = lookup(self.resource, "status", "cluster", "onlineInstances") or 0
-        outputs = replace(_summary(self.backup, self.show(self.plan())), members_online=int(online))
+        plan = self.plan()
+        note_risk(plan.risk)
+        outputs = replace(_summary(self.backup, self.show(plan)), members_online=int(online))
         if not self.options.abandon:
             with suppress(NotADump):
                 return replace(outputs, backup=self.found.name, left_out=self.found.left_out)

@@ -34,6 +34,7 @@ from steps.cluster.operations.switching.pending import pending_action
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.topology import Member
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster, wait_until
+from steps.core.advice import Risk
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
@@ -148,6 +149,9 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
         all_refusals = refusals + self.lock_refusals()
         log("plan-made", cluster=self.cluster, plan=[str(action) for action in actions], refusals=all_refusals)
         git_change = "" if all_refusals else gitops.announce(self.resource, _spec_change(current, servers, routers))
+        # A server or Router that is removed drops its clients' connections.
+        removes_servers = any(action.kind == "remove-server" for action in actions)
+        removes_routers = routers is not None and routers < current.routers
         return Plan(
             found=_Found(scaling=scaling, git_change=git_change),
             refusals=refusals,
@@ -157,6 +161,7 @@ class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
             text=describe(scaling, dry_run=True).removeprefix(f"{DRY_RUN} "),
             seconds=600 + self.seconds * len(actions),
             switches=any(action.kind == "move-primary" for action in actions),
+            risk=Risk.DOWNTIME if removes_servers or removes_routers else Risk.NONE,
         )
 
     def apply(self, found: _Found) -> None:

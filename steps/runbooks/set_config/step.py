@@ -23,6 +23,7 @@ from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.facts.read_servers import read_server
 from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
+from steps.core.advice import Risk
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
@@ -129,6 +130,7 @@ class _SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
             seconds=lock_lifetime(len(plan.restarts)),
             waits_for_move=bool(plan.restarts),
             switches=any(each.pod in plan.restarts for each in self.snapshot.topology.primaries),
+            risk=Risk.DOWNTIME if plan.restarts else Risk.NONE,
         )
 
     def apply(self, found: _Found) -> None:

@@ -173,6 +173,7 @@ class _SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fo
             },
             seconds=RUNBOOK.rollback_seconds * self.resource.server_count,
             switches=change.restarts and not change.is_rescue,
+            risk=Risk.DOWNTIME if change.restarts else Risk.NONE,
         )
 
     def lock_refusals(self, found: _Found | None = None) -> list[str]:

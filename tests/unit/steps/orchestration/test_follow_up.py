@@ -7,7 +7,7 @@ import pytest
 from steps.cluster.model import client
 from steps.cluster.model.policy.protection import ASKS
 from steps.cluster.model.resource import Cluster
-from steps.core.advice import CLAIMS, dumps, loads
+from steps.core.advice import CLAIMS, Risk, dumps, loads, note_risk, take_risk
 from steps.core.runbook import declarations
 from steps.core.submission import submit
 from steps.orchestration.diagnosis import diagnose
@@ -37,6 +37,7 @@ def real_run(monkeypatch, tmp_path):
     """A function that returns the advice after a dry run with the given arguments."""
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
     monkeypatch.setenv("TIPHYS_WORKFLOW", "dry")
+    take_risk()
 
     def advice_after(runbook, arguments):
         run = workflow(runbook, {**arguments, "cluster": "db", "dry-run": "true"})
@@ -61,6 +62,22 @@ def test_real_run_omits_exactly_the_defaults_of_the_template(real_run, runbook):
 
 def test_real_run_of_a_custom_runbook_keeps_every_argument(real_run):
     assert real_run("ours", {"tables": ""}).parameters == {"cluster": "db", "tables": "", "dry-run": "false"}
+
+
+@pytest.mark.parametrize(
+    ("runbook", "planned", "risk"),
+    [
+        ("scale-cluster", Risk.NONE, Risk.NONE),
+        ("scale-cluster", None, Risk.DOWNTIME),
+        ("recover-table", Risk.NONE, Risk.NONE),
+        ("recover-table", None, Risk.DATA_LOSS),
+        ("ours", Risk.NONE, Risk.DATA_LOSS),
+    ],
+)
+def test_real_run_has_the_risk_of_the_plan_if_that_is_known(real_run, runbook, planned, risk):
+    note_risk(planned)
+    entry = real_run(runbook, {})
+    assert entry.risk is risk and ("is lost" in entry.reason) == (risk is Risk.DATA_LOSS)
 
 
 def test_cure_never_advises_itself(advised):
