@@ -19,7 +19,7 @@ from steps.clients.kube.workflows import instance_labels
 from steps.core.polling import now, poll
 from steps.core.terminal import escape_controls, unescaped
 from tiphys.argo.arguments import declared, errors_by_rules, scheduled, workflow
-from tiphys.argo.nodes import phase_of
+from tiphys.argo.nodes import outputs_of, phase_of
 from tiphys.clients.cluster import Cluster, address, is_internal
 from tiphys.commands import completion
 from tiphys.errors import Forbidden, NotFound, ToolError, Unreachable
@@ -68,7 +68,7 @@ _mysql_cluster = click.option(
     shell_complete=completion.clusters,
     help="Short for -p cluster=NAME.",
 )
-_verbose = click.option("--verbose", is_flag=True, help="Show all nodes of the run, and all outputs unformatted.")
+_verbose = click.option("--verbose", is_flag=True, help="Show all nodes of the run, its plan, and all outputs.")
 _timeout = click.option(
     "--timeout", type=click.FloatRange(min=0), help="Maximum time to wait, in seconds. [default: no limit]"
 )
@@ -500,7 +500,9 @@ def _print_summary(run: Object, leave_out: Sequence[str] = (), verbose: bool = T
     for text in fitted(origin_of(run), indent=0):
         click.echo(text, err=True)
     is_for_person = sys.stdout.isatty() and not verbose
-    if not (is_for_person or verbose) and (sentence := result_sentence(run)):
+    # The table of a pipe has the output `summary`, which the sentence would repeat.
+    is_stated = is_for_person or verbose or outputs_of(run).get("summary")
+    if not is_stated and (sentence := result_sentence(run)):
         click.echo("\n".join(fitted(sentence, indent=0)), err=True)
     for line in result(run) if is_for_person else summary(run, leave_out=leave_out, verbose=verbose):
         console.print(line)

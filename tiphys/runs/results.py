@@ -79,11 +79,11 @@ def result(workflow: Object) -> list[Text]:
     warning = [Text(line, "bold yellow") for line in fitted(outputs.pop("warning", ""), indent=0)]
     words = [Text(f"Verdict: {verdict}", STYLES.get(verdict, "bold"))] if verdict else []
     sentence = result_sentence(workflow)
-    is_carried_out = bool(summary) and phase_of(workflow) == "Succeeded" and not is_dry_run(workflow)
-    has_bad_verdict = verdict in ("FAIL", "INVALID", "ABORTED")
+    if not _plan_is_result(workflow, has_summary=bool(summary)):
+        plan = ""
     if "differences" in outputs:
         summary = ""  # The error of compare-members has the same text.
-    texts = [sentence] if sentence else [summary, "" if is_carried_out or has_bad_verdict else plan]
+    texts = [sentence] if sentence else [summary, plan]
     words += [Text(line) for text in dict.fromkeys(texts) for line in fitted(text, indent=2 if "\n" in text else 0)]
     figures = sorted(_with_unit(name, value) for name, value in outputs.items() if _is_news(name, value, sentence))
     width = max((len(name) for name, _ in figures), default=0) + 2
@@ -93,6 +93,15 @@ def result(workflow: Object) -> list[Text]:
     report = [Text(f"Report: {command}")] if artifacts(workflow) and phase_of(workflow) == "Succeeded" else []
     blocks = (warning, words, table, report, next_lines(workflow, verbose=False))
     return [line for block in blocks if block for line in (Text(), *block)]
+
+
+def _plan_is_result(workflow: Object, *, has_summary: bool) -> bool:
+    """Return whether the output `plan` says how the run ended. Any other plan is shown only with `--verbose`."""
+    if is_dry_run(workflow):
+        return True
+    if phase_of(workflow) == "Succeeded":
+        return not has_summary  # Older releases and custom runbooks may have nothing else to show.
+    return _exit_codes(workflow) == {Refused.exit_code}  # The plan lists the reasons, to which `is_listed` refers.
 
 
 def _is_news(name: str, value: str, sentence: str) -> bool:

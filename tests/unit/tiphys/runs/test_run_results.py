@@ -2,12 +2,14 @@
 
 from types import SimpleNamespace
 
+import pytest
 from rich.console import Console
 
 from steps.clients.kube.failures import next_of
 from steps.core import advice
 from steps.core.advice import CORRECT_THE_REQUEST
 from tests.help.tiphys.runs_cli import node
+from tiphys.commands.runs import _print_summary
 from tiphys.runs.following import ChangeLines, summary, tree
 from tiphys.runs.results import result
 from tiphys.runs.step_messages import StepMessages
@@ -97,6 +99,26 @@ def test_result_is_said_in_words_unless_the_run_only_planned():
         "Verdict: complete",
         "Restored 2,002 rows from b into the new cluster db.",
     ]
+
+
+@pytest.mark.parametrize(
+    ("dry_run", "exit_code", "shows_plan"), [("false", 1, False), ("false", 10, True), ("true", 1, True)]
+)
+def test_plan_of_a_failed_run_is_shown_only_after_a_refusal_or_a_dry_run(dry_run, exit_code, shows_plan):
+    workflow = of_runbook("scale-cluster", {"dry-run": dry_run}, plan="add 2")
+    failed = node("change", phase="Failed", message=f"Error (exit code {exit_code}): It failed.")
+    workflow["status"] |= {"phase": "Failed", "nodes": {"change": failed}}
+    assert ("add 2" in map(str, result(workflow))) == shows_plan
+    assert "plan  add 2" in map(str, summary(workflow))
+
+
+@pytest.mark.parametrize("own", ["Writes stopped for 2.0 s.", ""])
+def test_pipe_states_the_result_once_and_keeps_all_outputs(capsys, own):
+    drill = of_runbook("failover-drill", {}, write_downtime_seconds="2", lost_writes="0", plan="kill db-0", summary=own)
+    _print_summary(drill, verbose=False)
+    printed = capsys.readouterr()
+    assert (printed.out + printed.err).count("2.0 s") == 1
+    assert own in printed.out and "kill db-0" in printed.out
 
 
 def test_long_lines_are_wrapped_and_commands_stay_whole():
