@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import sys
 import time
+from functools import partial
 from typing import IO, TYPE_CHECKING, Any
 
 import click
@@ -20,6 +21,7 @@ from tiphys.commands.install_options import (
     s3_options,
 )
 from tiphys.errors import ToolError
+from tiphys.runs.wrapping import fitted
 
 if TYPE_CHECKING:
     from tiphys.clients.objects import Kube
@@ -27,6 +29,7 @@ if TYPE_CHECKING:
     from tiphys.install.credentials import S3
     from tiphys.install.existing import Existing
     from tiphys.install.plan import Plan
+    from tiphys.install.ready import Troubles
     from tiphys.install.selection import Selection
 
 WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
@@ -401,17 +404,19 @@ def progress_bar(title: str, total: int) -> Any:
 
     @contextmanager
     def manager() -> Any:
-        is_terminal = sys.stderr.isatty()
-
         def report(done: int, total_now: int) -> None:
-            if is_terminal:
-                click.echo(f"\r\033[K{title}: {done} of {total_now}", unescaped(sys.stderr), nl=False)
+            _show_status(f"{title}: {done} of {total_now}")
 
         yield report
-        if is_terminal:
-            click.echo("\r\033[K", unescaped(sys.stderr), nl=False)
+        _show_status("")
 
     return manager()
+
+
+def _show_status(text: str) -> None:
+    """Replace the terminal's last line. An empty text clears it for other output."""
+    if sys.stderr.isatty():
+        click.echo(f"\r\033[K{text}", unescaped(sys.stderr), nl=False)
 
 
 def _wait(
@@ -432,19 +437,21 @@ def _wait(
 
     started_at, denied = time.monotonic(), None
     waiting: dict[str, str] = {}
-    shown = set[str]()
-    for waiting in ready.watch(kube, objects, seconds, settle_seconds):
-        if lists_objects:
-            _print_waiting(waiting)
-        elif kinds := sorted({name.partition("/")[0] for name in waiting} - shown):
-            # The reasons would mislead, because a Sensor's pod fails until the bus is ready.
-            click.echo(f"Waiting for the pods of {', '.join(kinds)}.")
-            shown.update(kinds)
-        if f"Deployment/{NAME}" in waiting and not denied and (denied := volume_owner.find_denied_gateway(kube)):
-            volume_owner.change_owner(kube, denied)
-            click.echo(f"changed   the owner of the volume {NAME}, which ignores fsGroup")
+    report = None if lists_objects else partial(_show_readiness, ready.Troubles())
+    try:
+        for waiting in ready.watch(kube, objects, seconds, settle_seconds, report):
+            if lists_objects:
+                _print_waiting(waiting)
+            if f"Deployment/{NAME}" in waiting and not denied and (denied := volume_owner.find_denied_gateway(kube)):
+                _show_status("")
+                volume_owner.change_owner(kube, denied)
+                click.echo(f"changed   the owner of the volume {NAME}, which ignores fsGroup")
+    finally:
+        _show_status("")
     if waiting:
         if not lists_objects:
+            # Objects that only wait for the bus would hide the cause.
+            waiting = ready.causes(waiting)
             _print_waiting(waiting)
         raise ToolError(
             f"not ready after {seconds:.0f} s: {', '.join(waiting)}. All objects were applied. To find the cause, "
@@ -456,6 +463,13 @@ def _wait(
     elif names := ready.describe(objects):
         listed = f": {names}" if lists_objects else ""
         click.echo(f"Ready after {time.monotonic() - started_at:.0f} s{listed}.")
+
+
+def _show_readiness(troubles: Troubles, waiting: dict[str, str], total: int) -> None:
+    _show_status("")
+    for name, reason in troubles.newly_lasting(waiting).items():
+        click.echo("\n".join(fitted(f"{name} is still not ready: {reason}")))
+    _show_status(f"Waiting for pods: {total - len(waiting)} of {total} objects are ready")
 
 
 def _print_waiting(reasons: dict[str, str]) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
@@ -19,15 +19,24 @@ SETTLE_SECONDS = 10.0
 
 A single readiness check is not enough. A Sensor pod that cannot connect to the bus appears ready until it exits.
 """
+TROUBLE_SECONDS = 90.0
+"""How long an object may be unready before a terminal shows why. It allows for an image pull or a restart's delay."""
 
 
-def watch(kube: Kube, objects: list[Object], seconds: float, settle_seconds: float = 0) -> Iterator[dict[str, str]]:
+def watch(
+    kube: Kube,
+    objects: list[Object],
+    seconds: float,
+    settle_seconds: float = 0,
+    report: Callable[[dict[str, str], int], None] | None = None,
+) -> Iterator[dict[str, str]]:
     """Yield the unready objects whenever their state changes, as a mapping of object name to reason.
 
     If all objects become ready in time, the last mapping is empty.
 
     Args:
         settle_seconds: Time for which all pods must be ready without a restart.
+        report: Called after each poll with the unready objects and the number of all watched ones.
     """
     previous: dict[str, str] | None = None
     watched = [item for item in objects if item["kind"] in _POD_LABELS]
@@ -41,6 +50,8 @@ def watch(kube: Kube, objects: list[Object], seconds: float, settle_seconds: flo
             for item, name in zip(watched, pods, strict=True)
             if (reason := _describe_pods(pods[name]) or _describe_missing(kube, item))
         }
+        if report:
+            report(waiting, len(watched))
         current = {pod["metadata"]["name"]: _restarts(pod) for group in pods.values() for pod in group}
         if waiting or current != restarts:
             stable_since = now()
@@ -52,6 +63,33 @@ def watch(kube: Kube, objects: list[Object], seconds: float, settle_seconds: flo
         if not waiting:
             return
         previous = waiting
+
+
+def causes(waiting: dict[str, str]) -> dict[str, str]:
+    """Return the unready objects, without those that only follow from an unready EventBus."""
+    if not any(name.startswith("EventBus/") for name in waiting):
+        return waiting
+    # The pods of Sensors and EventSources exit and restart until they can connect to the bus.
+    return {name: reason for name, reason in waiting.items() if not name.startswith(("Sensor/", "EventSource/"))}
+
+
+class Troubles:
+    """Finds the objects that stay unready for longer than a normal start takes."""
+
+    def __init__(self) -> None:
+        self._since: dict[str, float] = {}
+        self._reported: set[str] = set()
+
+    def newly_lasting(self, waiting: dict[str, str]) -> dict[str, str]:
+        """Return each cause once, if it is unready `TROUBLE_SECONDS` after it first was."""
+        lasting = {}
+        for name, reason in causes(waiting).items():
+            # The time is never reset, because a pod in a crash loop appears ready after each start.
+            since = self._since.setdefault(name, now())
+            if now() - since >= TROUBLE_SECONDS and name not in self._reported:
+                lasting[name] = reason
+        self._reported.update(lasting)
+        return lasting
 
 
 def failed_steps(kube: Kube) -> set[str]:

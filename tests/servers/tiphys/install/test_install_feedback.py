@@ -14,6 +14,7 @@ import pytest
 from steps.core import polling
 from tests.help.tiphys.install import ARGO, MERGE, connect, named, tiphys, versions
 from tiphys.clients.objects import Kube
+from tiphys.commands import install
 from tiphys.doctor import check_step_image
 from tiphys.doctor.findings import Finding
 from tiphys.install import next_steps, ready
@@ -131,6 +132,34 @@ def test_pod_that_fails_shortly_after_its_start_is_not_ready(team):
         assert list(ready.watch(team, [bus], 8, 4))[-1] == {"EventBus/default": "pod bus-0: Error"}
     with polling.use_clock(Kubelet(team, running)):
         assert list(ready.watch(team, [bus], 8, 4))[-1] == {}
+
+
+@pytest.mark.parametrize(("bad_polls", "times_named"), [(2, 0), (8, 1)])
+def test_terminal_names_a_pods_trouble_only_if_it_lasts(team, monkeypatch, capsys, bad_polls, times_named):
+    monkeypatch.setattr(ready, "TROUBLE_SECONDS", 5)
+    bus = named(ARGO, "EventBus", "default", spec={})
+    team.create(bus)
+    set_status(team, bus, {"conditions": [{"type": "Deployed", "status": "True"}]})
+    spec = {"containers": [{"name": "main", "image": "localhost/nats:1"}]}
+    team.create(named("v1", "Pod", "bus-0", metadata={"labels": {"eventbus-name": "default"}}, spec=spec))
+    statuses = [{"ready": False, "state": BACK_OFF}] * bad_polls + [{"ready": True, "state": {"running": {}}}]
+    with polling.use_clock(Kubelet(team, *statuses)):
+        install._wait(team, [bus], 20, 0, set(), lists_objects=False)
+    *troubles, last = capsys.readouterr().out.splitlines()
+    assert troubles == ["EventBus/default is still not ready: pod bus-0: ImagePullBackOff"] * times_named
+    assert last.startswith("Ready after")
+
+
+def test_trouble_of_a_sensor_counts_from_when_the_bus_is_ready():
+    bus = {"EventBus/default": "not ready"}
+    sensor = {"Sensor/backup": "CrashLoopBackOff"}
+    troubles = ready.Troubles()
+    found = []
+    with polling.use_clock(Kubelet(None)):
+        for waiting in (bus | sensor, bus | sensor, sensor, {}, sensor, sensor):
+            found.append(troubles.newly_lasting(waiting))
+            polling.sleep(ready.TROUBLE_SECONDS)
+    assert found == [{}, bus, {}, {}, sensor, {}]
 
 
 def test_clusters_are_listed_with_their_labels_and_declarations(team):

@@ -297,7 +297,7 @@ def test_terminal_shows_objects_only_with_verbose(kube: Kube, monkeypatch: pytes
     assert " objects: " in brief and "WorkflowTemplate/" not in brief
     assert "created   NetworkPolicy/tiphys-steps" in install("--verbose", "--overlay", "production")
     late = run("install", "--skip-checks", "--timeout", "0", code=1).output
-    assert "Waiting for the pods of EventBus, EventSource, Sensor." in late and "waiting   EventBus/" in late
+    assert "waiting   EventBus/" in late and "Sensor/" not in late
     run("uninstall", "--yes")
 
 
