@@ -17,6 +17,15 @@ from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS, WORK_TA
 
 pytestmark = [pytest.mark.variation, pytest.mark.timeout(3 * RUN_SECONDS)]
 
+PLANNED_RISKS = {
+    "create-standby": "none",
+    "game-day": "downtime",
+    "recover-table": "data-loss",
+    "restore": "none",
+    "scale-cluster": "none",
+    "set-config": "none",
+}
+"""The risk of the plan in each runbook's situation, for the runbooks whose plans differ in that."""
 CHEAP = ("set-config", "switch-primary", "undo-transaction")
 """The runbooks that `make test-all` checks completely. For the others, it checks only the dry run."""
 
@@ -41,6 +50,8 @@ def test_dry_run_changes_nothing(case):
         assert done.next[0]["runbook"] == case.declaration.name
         defaults = arguments_of(built(case.declaration.name))
         assert defaults | done.next[0]["parameters"] == defaults | arguments_of(done.workflow) | {"dry-run": "false"}
+    if risk := PLANNED_RISKS.get(case.declaration.name):
+        assert done.next[0]["risk"] == risk
 
 
 @runbooks(lambda declaration: declaration.needs_approval)
