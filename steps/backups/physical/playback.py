@@ -27,6 +27,28 @@ MAX_SENDERS = 8
 PREFETCH_FRAMES = 4
 
 
+class _FinishedChunks:
+    """The chunks of one stage that a recipient has received completely before it reconnected.
+
+    Args:
+        mask: An integer in which bit n is set if chunk n is finished.
+    """
+
+    def __init__(self, mask: int) -> None:
+        self._mask = mask
+
+    def has(self, chunk: int) -> bool:
+        lowest_bit = (self._mask >> chunk) & 1
+        return lowest_bit == 1
+
+    def has_all(self, first: int, last: int) -> bool:
+        """Return whether every chunk from `first` to `last` is finished, including both."""
+        count = last - first + 1
+        all_set = (1 << count) - 1
+        bits_of_range = (self._mask >> first) & all_set
+        return bits_of_range == all_set
+
+
 class Playback:
     """The state of one clone, shared by all connections of the recipient.
 
@@ -99,7 +121,10 @@ class Playback:
             link.send(self._mark(stage, protocol.START))
 
     def _enter(self, stage: int, finished_chunks: int = 0) -> None:
-        self.stage, self._finished_chunks, self._waiting, self._released = stage, finished_chunks, 0, 0
+        self.stage = stage
+        self._finished_chunks = _FinishedChunks(finished_chunks)
+        self._waiting = 0
+        self._released = 0
         self._pending = deque(item for item in self._backup.recording.objects if item.stage == stage)
 
     def _end_stage(self, link: Link, stage: int) -> None:
@@ -136,19 +161,25 @@ class Playback:
 
     def _data(self) -> Iterator[bytes]:
         """Read the S3 objects of the current clone stage, and yield the data that the recipient does not have yet."""
-        pending, finished = self._pending, self._finished_chunks
+        pending = self._pending
+        finished = self._finished_chunks
         while True:
             try:
                 item = pending.popleft()
             except IndexError:
                 return
-            rest, span = self._size(item), (1 << item.last_chunk - item.first_chunk + 1) - 1
-            if finished >> item.first_chunk & span != span:
-                for frame in self._backup.frames(item.name, lambda chunk: bool(finished >> chunk & 1)):
-                    rest -= len(frame)
-                    self._count(len(frame))
-                    yield frame
-            self._count(rest)
+            if finished.has_all(item.first_chunk, item.last_chunk):
+                # The recipient has every chunk that this object can contain, so it is not downloaded.
+                self._count(self._size(item))
+                continue
+
+            # A chunk that the recipient has only in part is not finished, and is sent again from its start.
+            unsent = self._size(item)
+            for frame in self._backup.frames(item.name, finished.has):
+                unsent -= len(frame)
+                self._count(len(frame))
+                yield frame
+            self._count(unsent)  # The skipped frames count as progress too.
 
     def _count(self, size: int) -> None:
         with self._changed:
