@@ -11,6 +11,7 @@ import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from steps.backups.dump_format.ddl_reader import create_table
 from steps.backups.dump_format.metadata import ChunkFile, RestorePlan, TablePlan
@@ -158,6 +159,14 @@ class _EmptyEnum(Exception):
     """
 
 
+class _Batch(NamedTuple):
+    """The rows that one transaction has inserted. `size` is their number of bytes in the chunk."""
+
+    rows: int
+    size: int
+    is_last: bool
+
+
 def load_rows(
     target: Target, source: Source, plan: RestorePlan, restore: Restore, missing: MissingObjects, *, parallel: int
 ) -> None:
@@ -282,7 +291,7 @@ def load_chunk(
             log("enum-check-started", file=chunk.file)
 
 
-def _load(  # noqa: C901
+def _load(
     connection: Connection,
     source: Source,
     restore: Restore,
@@ -293,50 +302,75 @@ def _load(  # noqa: C901
     unlogged_while: IsAlone | None,
     missing: MissingObjects | None,
 ) -> None:
+    """Load a chunk from its saved position. Each transaction commits a batch together with the new position."""
     query(connection, "START TRANSACTION")
     size, count, done = state.lock_chunk(connection, restore, chunk)
     if done:
         query(connection, "ROLLBACK")
         return
+
     with ExitStack() as stack:
         rows = ChunkRows(chunk, stack.enter_context(closing(source.open(chunk.file))))
-        rows.skip(size)
+        rows.skip(size)  # An earlier attempt has committed these bytes.
         documents = None
         if statement.json_columns:
             columns = statement.json_columns
             documents = stack.enter_context(TypedDocuments.open(connection, source, chunk, columns, size, count))
-        batches = RowBatches(rows)
-        more = batches.next_batch(limit)
-        while True:
-            added = 0
-            if more:
-                if documents:
-                    _report_inexact(missing, chunk, documents.prepare(limit))
-                loaded = load_batch(connection, chunk.file, statement, batches)
-                count += loaded
-                added = batches.size
-                size += added
-                # Read ahead before committing, so that a damaged file is detected before its last batch is committed.
-                more = batches.next_batch(limit)
-                if documents:
-                    documents.check(loaded, is_last=not more)
-            if not more and chunk.rows is not None and count != chunk.rows:
-                raise DamagedChunk(
-                    f"{chunk.file} contains {count} rows, but the backup lists {chunk.rows}. Restore from a "
-                    "different backup."
-                )
-            state.save_progress(connection, restore, chunk, size, count, not more)
+
+        for batch in _insert_batches(connection, chunk, statement, RowBatches(rows), documents, limit, missing):
+            size += batch.size
+            count += batch.rows
+            if batch.is_last:
+                # This precedes the commit, so that a chunk with the wrong number of rows is never marked as done.
+                _check_row_count(chunk, count)
+            state.save_progress(connection, restore, chunk, size, count, batch.is_last)
             if unlogged_while:
                 mark_transaction(connection, unlogged_while)
             _commit(connection, limit)
-            advance(added)
-            if not more:
-                return
-            query(connection, "START TRANSACTION")
-            if state.lock_chunk(connection, restore, chunk) != (size, count, False):
-                raise StepError(
-                    f"Another process is loading {chunk.file} at the same time. Run only one restore at a time."
-                )
+            advance(batch.size)
+            if not batch.is_last:
+                _start_next_transaction(connection, restore, chunk, size, count)
+
+
+def _insert_batches(
+    connection: Connection,
+    chunk: ChunkFile,
+    statement: LoadStatements,
+    batches: RowBatches,
+    documents: TypedDocuments | None,
+    limit: int,
+    missing: MissingObjects | None,
+) -> Iterator[_Batch]:
+    """Insert one batch in the open transaction each time that the caller asks for the next. The caller commits it."""
+    has_rows = batches.next_batch(limit)
+    if not has_rows:
+        # A chunk without rows still needs a transaction that marks it as done.
+        yield _Batch(rows=0, size=0, is_last=True)
+    while has_rows:
+        if documents:
+            _report_inexact(missing, chunk, documents.prepare(limit))
+        loaded = load_batch(connection, chunk.file, statement, batches)
+        size = batches.size
+        # Read ahead before committing, so that a damaged file is detected before its last batch is committed.
+        has_rows = batches.next_batch(limit)
+        if documents:
+            documents.check(loaded, is_last=not has_rows)
+        yield _Batch(rows=loaded, size=size, is_last=not has_rows)
+
+
+def _check_row_count(chunk: ChunkFile, count: int) -> None:
+    if chunk.rows is not None and count != chunk.rows:
+        raise DamagedChunk(
+            f"{chunk.file} contains {count} rows, but the backup lists {chunk.rows}. Restore from a different backup."
+        )
+
+
+def _start_next_transaction(connection: Connection, restore: Restore, chunk: ChunkFile, size: int, count: int) -> None:
+    """Lock the chunk again, and check that its saved position is still the one that this session has committed."""
+    query(connection, "START TRANSACTION")
+    if state.lock_chunk(connection, restore, chunk) != (size, count, False):
+        # The commit released the lock, and another process has loaded rows since. Going on would load them twice.
+        raise StepError(f"Another process is loading {chunk.file} at the same time. Run only one restore at a time.")
 
 
 def _report_inexact(missing: MissingObjects | None, chunk: ChunkFile, columns: list[str]) -> None:
