@@ -310,7 +310,7 @@ def _read_unfinished(bucket: Bucket, name: str, uploads: tuple[OpenUpload, ...])
     return UnfinishedBackup(name, newest, size, keys, uploads, ours, namespace, owner=owner)
 
 
-def find_backup(  # noqa: C901
+def find_backup(
     bucket: Bucket, backup: str, cluster: str, namespace: str, *, physical: bool = False, intact: bool = False
 ) -> S3Source:
     """Return the source for a named backup, or for the cluster's newest backup if the name is ``latest``.
@@ -325,40 +325,71 @@ def find_backup(  # noqa: C901
         StepError: The backup is unfinished, or the cluster has no backups.
     """
     if backup == "latest":
-        catalog = read_catalog(bucket, leftovers=False)
-        for name, reason in catalog.unreadable.items():
-            log("backup-unreadable", backup=name, why=reason)
-        warn_of_earlier_clusters(catalog, cluster, namespace)
-        if candidates := catalog.latest(cluster, namespace, physical=physical):
-            if intact:
-                candidates = from_first_intact(bucket, candidates)
-            if (owner := candidates[0].owner) and catalog.installation not in ("", owner):
-                log("warning-given", message=f"`latest` is a backup of installation {owner}, as this one has none.")
-            return S3Source(bucket, backup_prefix(candidates[0].name))
-        if skipped := catalog.latest(cluster, namespace, physical=True):
-            raise NotADump(skipped[0].name)
-        if broken := [item for item in catalog.of(cluster, namespace) if item.base and item.base_problem]:
-            raise StepError(f"`latest` has no backup to choose. {broken[0].describe_base_problem()}.")
-        if diverged := [item.name for item in catalog.of(cluster, namespace) if item.diverged]:
-            raise StepError(f"`latest` skips backups of diverged members. To use one anyway, set backup={diverged[0]}.")
-        raise StepError(
-            f"{bucket.url(FOLDER)}/ contains no finished backup of {namespace}/{cluster}. Set backup=NAME to "
-            "use a backup of another cluster, or create a backup first.",
-            advice=[manual(f"List the backups:\ntiphys backups list -n {namespace}", f"{cluster} has no backup.")],
-        )
-    keys = bucket.holder(backup_prefix(backup)).keys(backup_prefix(backup))
+        name = _choose_latest(bucket, cluster, namespace, physical=physical, intact=intact)
+        return S3Source(bucket, backup_prefix(name))
+    _check_named(bucket, backup, cluster, namespace, physical=physical)
+    return S3Source(bucket, backup_prefix(backup))
+
+
+def _choose_latest(bucket: Bucket, cluster: str, namespace: str, *, physical: bool, intact: bool) -> str:
+    """Return the name of the backup that ``latest`` stands for, and log what could make that choice surprising."""
+    catalog = read_catalog(bucket, leftovers=False)
+    for name, reason in catalog.unreadable.items():
+        log("backup-unreadable", backup=name, why=reason)
+    warn_of_earlier_clusters(catalog, cluster, namespace)
+
+    candidates = catalog.latest(cluster, namespace, physical=physical)
+    if not candidates:
+        raise _why_no_latest(bucket, catalog, cluster, namespace)
+    if intact:
+        candidates = from_first_intact(bucket, candidates)
+
+    chosen = candidates[0]
+    owners_are_known = chosen.owner and catalog.installation
+    if owners_are_known and chosen.owner != catalog.installation:
+        # This is expected after a reinstallation, but it could also be an unrelated cluster with the same name.
+        log("warning-given", message=f"`latest` is a backup of installation {chosen.owner}, as this one has none.")
+    return chosen.name
+
+
+def _why_no_latest(bucket: Bucket, catalog: Catalog, cluster: str, namespace: str) -> StepError:
+    """Return the error for a cluster without a usable backup. If ``latest`` has skipped one, the error names it."""
+    if skipped := catalog.latest(cluster, namespace, physical=True):
+        # The cluster has only physical backups, and the caller needs a dump.
+        return NotADump(skipped[0].name)
+    backups = catalog.of(cluster, namespace)
+    if without_base := [item for item in backups if item.base and item.base_problem]:
+        return StepError(f"`latest` has no backup to choose. {without_base[0].describe_base_problem()}.")
+    if diverged := [item.name for item in backups if item.diverged]:
+        return StepError(f"`latest` skips backups of diverged members. To use one anyway, set backup={diverged[0]}.")
+    return StepError(
+        f"{bucket.url(FOLDER)}/ contains no finished backup of {namespace}/{cluster}. Set backup=NAME to "
+        "use a backup of another cluster, or create a backup first.",
+        advice=[manual(f"List the backups:\ntiphys backups list -n {namespace}", f"{cluster} has no backup.")],
+    )
+
+
+def _check_named(bucket: Bucket, backup: str, cluster: str, namespace: str, *, physical: bool) -> None:
+    """Raise an error if a backup is missing or unfinished, or if it is physical and `physical` is false."""
+    prefix = backup_prefix(backup)
+    keys = bucket.holder(prefix).keys(prefix)
     if not keys:
         raise BadParameters(f"{bucket.url()} has no backup {backup}. {_suggest_backups(bucket, cluster, namespace)}")
-    if backup_prefix(backup) + MANIFEST not in keys and origin_of(bucket, backup, list(keys))[0]:
-        raise StepError(
-            f"{backup} has no {MANIFEST}, so it was never finished or is being deleted, and its data may be "
-            f"incomplete. {_suggest_backups(bucket, cluster, namespace)}"
-        )
-    if not physical and backup_prefix(backup) + MANIFEST in keys:
+
+    has_manifest = prefix + MANIFEST in keys
+    if not has_manifest:
+        # Tiphys writes the manifest last. A dump that another tool has written never has one, and is accepted.
+        is_ours, _ = origin_of(bucket, backup, list(keys))
+        if is_ours:
+            raise StepError(
+                f"{backup} has no {MANIFEST}, so it was never finished or is being deleted, and its data may be "
+                f"incomplete. {_suggest_backups(bucket, cluster, namespace)}"
+            )
+    elif not physical:
+        # An unreadable manifest is not an error here, because the caller reports it when it reads the backup.
         head = _head_or_error(bucket, backup)
         if isinstance(head, dict) and is_physical_manifest(head):
             raise NotADump(backup)
-    return S3Source(bucket, backup_prefix(backup))
 
 
 def _suggest_backups(bucket: Bucket, cluster: str, namespace: str) -> str:
