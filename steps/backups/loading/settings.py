@@ -35,7 +35,7 @@ _STRICT_SECONDARIES = (
 )
 
 
-def prepare_cluster(  # noqa: C901
+def prepare_cluster(
     target: Target, plan: RestorePlan, *, replay: bool = False, accept_missing: bool = False, dry_run: bool = False
 ) -> None:
     """Check that the cluster is compatible with the backup's server settings, and apply them to an empty cluster.
@@ -52,44 +52,81 @@ def prepare_cluster(  # noqa: C901
         Refused: The cluster is incompatible with the backup. No variable was changed.
     """
     source = plan.settings
-    if not source.variables and not (replay and had_partial_revokes(plan)):
-        return
+    replays_partial_revokes = replay and had_partial_revokes(plan)
+    if not source.variables and not replays_partial_revokes:
+        return  # The backup records no settings, so there is nothing to compare.
+
     with target.session() as connection:
-        if not replay and (recovery := read_recovery(connection)) and not recovery.done:
+        if not replay and _is_in_recovery(connection):
             return  # The load is part of a point-in-time recovery, which has already prepared the cluster.
         own = read_settings(connection)
-        is_empty = not read_existing_objects(connection).schemas - set(NEVER_RESTORED)
-        reasons = startup_conflicts(plan, own.variables, replay=replay)
-        if may_need_lenient_mode(plan, replay=replay) and has_strict_secondary(target):
-            reasons.append(_STRICT_SECONDARIES)
-        installs = is_empty and not target.others and not reasons
-        if installs and dry_run:
-            return
-        if installs:
+        user_schemas = read_existing_objects(connection).schemas - set(NEVER_RESTORED)
+        is_empty = not user_schemas
+        reasons = _setting_conflicts(target, plan, own.variables, replay=replay)
+
+        # An installation does not replicate, so it is made only while the cluster has no other member.
+        installs_extensions = is_empty and not target.others and not reasons
+        if installs_extensions:
+            if dry_run:
+                return  # The next check would report the extensions that a real run installs.
             extensions.install(connection, source)
         if source.plugins and not accept_missing:
-            # Check the requirements of the backup's accounts (plugins and privileges) only for an empty cluster.
-            # If the cluster already has data, the restore may skip the backup's accounts.
-            needed = plan if is_empty else replace(plan, users="")
-            reasons += extensions.unmet_needs(
-                needed, on_members(target, read_settings), all_possible=replay and bool(target.others)
-            )
+            reasons += _missing_extensions(target, plan, is_empty=is_empty, replay=replay)
         if reasons:
             raise Refused.because(reasons)
         if dry_run:
             return
+
         differing = differences(source.variables, own.variables, [*INITIAL, *FULL_TEXT, *RESULTS, *LIMITS, SCHEDULER])
-        fixed = {*INITIAL, *FULL_TEXT, *(name for (name,) in query(connection, _FROM_OPTION_FILES))}
+        from_option_files = [name for (name,) in query(connection, _FROM_OPTION_FILES)]
+
+    # A cluster that has data keeps all its settings, because its applications may depend on them.
+    fixed = {*INITIAL, *FULL_TEXT, *from_option_files}
     adopted = {name: value for name, value in differing.items() if is_empty and name not in fixed}
     if adopted:
         on_members(target, partial(_adopt, settings=adopted))
         log("settings-adopted", settings=as_parameter(adopted))
-    if is_empty and plan.whole and had_partial_revokes(plan):
+
+    kept = {name: value for name, value in differing.items() if name not in adopted}
+    kept |= _align_partial_revokes(target, plan, own.variables, is_empty=is_empty)
+    if kept:
+        own_values = {name: own.variables[name] for name in kept}
+        log("settings-differ", source=as_parameter(kept), target=as_parameter(own_values))
+
+
+def _is_in_recovery(connection: Connection) -> bool:
+    recovery = read_recovery(connection)
+    return recovery is not None and not recovery.done
+
+
+def _setting_conflicts(target: Target, plan: RestorePlan, own: Mapping[str, str], *, replay: bool) -> list[str]:
+    """Return a refusal for each incompatible setting that cannot be changed while the members run."""
+    reasons = startup_conflicts(plan, own, replay=replay)
+    if may_need_lenient_mode(plan, replay=replay) and has_strict_secondary(target):
+        reasons.append(_STRICT_SECONDARIES)
+    return reasons
+
+
+def _missing_extensions(target: Target, plan: RestorePlan, *, is_empty: bool, replay: bool) -> list[str]:
+    """Return a refusal for each plugin or privilege that the backup needs and a member lacks."""
+    # If the cluster already has data, the restore may skip the backup's accounts, so their needs are not checked.
+    needed = plan if is_empty else replace(plan, users="")
+    replays_on_group = replay and bool(target.others)
+    return extensions.unmet_needs(needed, on_members(target, read_settings), all_possible=replays_on_group)
+
+
+def _align_partial_revokes(
+    target: Target, plan: RestorePlan, own: Mapping[str, str], *, is_empty: bool
+) -> dict[str, str]:
+    """Turn on `partial_revokes` if an empty cluster needs it. Return the source's value if the log must report it."""
+    if not plan.whole:
+        return {}  # The setting affects only accounts, which a restore of single schemas or tables omits.
+    if is_empty and had_partial_revokes(plan):
         grants.allow_partial_revokes(target)
-    elif plan.whole and own.variables["partial_revokes"] == "ON" and source.variables.get("partial_revokes") == "OFF":
-        differing["partial_revokes"] = "OFF"
-    if kept := {name: value for name, value in differing.items() if name not in adopted}:
-        log("settings-differ", source=as_parameter(kept), target=as_parameter({n: own.variables[n] for n in kept}))
+        return {}
+    # The setting is never turned off, which MySQL refuses as long as an account has a partial revoke.
+    is_on_only_here = own["partial_revokes"] == "ON" and plan.settings.variables.get("partial_revokes") == "OFF"
+    return {"partial_revokes": "OFF"} if is_on_only_here else {}
 
 
 def had_partial_revokes(plan: RestorePlan) -> bool:
