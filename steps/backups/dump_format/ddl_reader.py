@@ -52,50 +52,72 @@ class Statement:
     name: str = ""
 
 
-def statements(text: str) -> Iterator[Statement]:  # noqa: C901
+def statements(text: str) -> Iterator[Statement]:
     """Yield a file's statements in order. Comments between statements are dropped, and those inside are kept.
 
     The parser tracks SET sql_mode statements, because the SQL mode determines whether a backslash escapes a quote.
     """
-    delimiter, kind, name, mode = ";", "", "", _SKIPPED
-    position, parts = 0, list[str]()
-    while position < len(text):
-        if not parts:
-            # Between statements, skip whitespace, comments and client commands.
-            if text[position].isspace():
-                position += 1
-                continue
-            if match := _at_line_start(text, position):
-                delimiter, position = match.group(1), match.end()
-                continue
-            skipped = mode.match(text, position)
-            if skipped and skipped.lastgroup == "comment":
-                if section := _BEGIN.match(skipped.group()):
-                    kind, name = section.group(1), section.group(2)
-                elif _END.match(skipped.group()):
-                    kind, name = "", ""
-                position = skipped.end()
-                continue
-        if text.startswith(delimiter, position):
-            if sql := "".join(parts).strip():
-                yield Statement(sql, kind, name)
-                if match := _MODE.match(sql):
-                    mode = _mode(match.group(1))
-            position, parts = position + len(delimiter), []
-            continue
-        if skipped := mode.match(text, position):
-            token = skipped.group()
-            if delimiter != ";" and skipped.lastgroup == "comment" and _AFTER_PROGRAM.match(text, skipped.end()):
-                # If a routine ends in a line comment, the statement delimiter is inside the comment. Strip it off.
-                token = token.removesuffix(delimiter)
-            parts.append(token)
-            position += len(token)
-            continue
-        end = _plain_end(text, position, delimiter)
-        parts.append(text[position:end])
-        position = end
-    if sql := "".join(parts).strip():
-        yield Statement(sql, kind, name)
+    reader = _Reader(text)
+    while reader.skip_to_statement():
+        sql = reader.read_statement()
+        if not sql:
+            continue  # A delimiter follows another one.
+        yield Statement(sql, reader.kind, reader.name)
+        if assignment := _MODE.match(sql):
+            reader.literal_or_comment = _mode(assignment.group(1))
+
+
+class _Reader:
+    """A position in an SQL file, with the delimiter, the SQL mode and the section that apply there."""
+
+    def __init__(self, text: str) -> None:
+        self._text = text
+        self._position = 0
+        self._delimiter = ";"
+        self.literal_or_comment = _SKIPPED
+        self.kind = ""
+        self.name = ""
+
+    def skip_to_statement(self) -> bool:
+        """Pass whitespace, comments and ``DELIMITER`` commands. Return False at the end of the file."""
+        text = self._text
+        while self._position < len(text):
+            if text[self._position].isspace():
+                self._position += 1
+            elif command := _at_line_start(text, self._position):
+                self._delimiter = command.group(1)
+                self._position = command.end()
+            elif (token := self.literal_or_comment.match(text, self._position)) and token.lastgroup == "comment":
+                self._follow_section(token.group())
+                self._position = token.end()
+            else:
+                return True
+        return False
+
+    def read_statement(self) -> str:
+        """Return the text up to the next delimiter or the end of the file, and move past that delimiter."""
+        text = self._text
+        start = end = self._position
+        while end < len(text) and not text.startswith(self._delimiter, end):
+            # A literal or a comment is passed as a whole, because a delimiter in it does not end the statement.
+            token = self.literal_or_comment.match(text, end)
+            end = self._token_end(token) if token else _plain_end(text, end, self._delimiter)
+        self._position = end + len(self._delimiter)
+        return text[start:end].strip()
+
+    def _token_end(self, token: re.Match[str]) -> int:
+        is_comment_in_program = self._delimiter != ";" and token.lastgroup == "comment"
+        if is_comment_in_program and _AFTER_PROGRAM.match(self._text, token.end()):
+            # If a routine ends in a line comment, the statement's delimiter is inside the comment. Stop before it.
+            return token.start() + len(token.group().removesuffix(self._delimiter))
+        return token.end()
+
+    def _follow_section(self, comment: str) -> None:
+        if section := _BEGIN.match(comment):
+            self.kind, self.name = section.groups()
+        elif _END.match(comment):
+            self.kind = ""
+            self.name = ""
 
 
 def _mode(value: str) -> re.Pattern[str]:
