@@ -9,7 +9,9 @@ import secrets
 import threading
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
+from dataclasses import dataclass
+from functools import partial
 from typing import NamedTuple
 
 from steps.clients.mysql.connection import Connection, Credentials, kill_session, query, session
@@ -87,7 +89,7 @@ def mark_sessions(connections: Iterable[Connection]) -> Callable[[Connection], l
 
 
 @contextmanager
-def watch_snapshot(  # noqa: C901
+def watch_snapshot(
     address: str, port: int, credentials: Credentials, what: str, sessions: Callable[[Connection], Collection[int]]
 ) -> Iterator[Callable[[], None]]:
     """Kill a snapshot's sessions if they block the server. Yield a function that raises SnapshotLost if that happened.
@@ -100,38 +102,64 @@ def watch_snapshot(  # noqa: C901
     """
     import mysql.connector
 
-    reasons: list[str] = []
+    connect = partial(session, address, port, credentials, read_timeout=5)
+    watchdog = _Watchdog(connect=connect, what=what, sessions=sessions)
+    with in_background(watchdog.run):
+        try:
+            yield watchdog.check
+        except (StepError, mysql.connector.Error):
+            # If the watchdog has killed the sessions, its reason explains the failure better than a lost connection.
+            watchdog.check()
+            raise
 
-    def check() -> None:
-        if reasons:
-            raise SnapshotLost(f"The snapshot of {what} was ended because {reasons[0]}. Run it again.")
 
-    def watch(connection: Connection, stopped: threading.Event) -> None:
-        unblocked_at = time.monotonic()
-        while not stopped.wait(CHECK_SECONDS):
-            holders = sessions(connection)
-            waiters = [waiter for waiter in read_waiters(connection, holders) if any(waiter)]
-            if not waiters:
-                unblocked_at = time.monotonic()
-            if holders and (reason := _reason_to_end(connection, waiters, time.monotonic() - unblocked_at)):
-                reasons.append(reason)
-                for holder in holders:
-                    with suppress(mysql.connector.DatabaseError):  # The session may have ended already.
-                        kill_session(connection, holder)
-                return
+@dataclass(kw_only=True)
+class _Watchdog:
+    """Watches one snapshot. `run` is called in a background thread, and `check` by the snapshot's owner."""
 
-    def run(stopped: threading.Event) -> None:
+    connect: Callable[[], AbstractContextManager[Connection]]
+    what: str
+    sessions: Callable[[Connection], Collection[int]]
+    first_reason: str = ""
+
+    def check(self) -> None:
+        if self.first_reason:
+            raise SnapshotLost(f"The snapshot of {self.what} was ended because {self.first_reason}. Run it again.")
+
+    def run(self, stopped: threading.Event) -> None:
         while not stopped.wait(CHECK_SECONDS):
             # Reconnect after an error, because the snapshot's own connections may have survived it.
-            with suppress(StepError), session(address, port, credentials, read_timeout=5) as connection:
-                watch(connection, stopped)
+            with suppress(StepError), self.connect() as connection:
+                self._watch(connection, stopped)
 
-    with in_background(run):
-        try:
-            yield check
-        except (StepError, mysql.connector.Error):
-            check()
-            raise
+    def _watch(self, connection: Connection, stopped: threading.Event) -> None:
+        unblocked_at = time.monotonic()
+        while not stopped.wait(CHECK_SECONDS):
+            holders = self.sessions(connection)
+            waiters = [waiter for waiter in read_waiters(connection, holders) if _must_not_wait(waiter)]
+            if not waiters:
+                unblocked_at = time.monotonic()
+            if not holders:
+                continue  # There is no session to end.
+            blocked_seconds = time.monotonic() - unblocked_at
+            if reason := _reason_to_end(connection, waiters, blocked_seconds):
+                # The reason is stored first, because the owner asks for it as soon as one of its sessions fails.
+                self.first_reason = self.first_reason or reason
+                _kill_sessions(connection, holders)
+                return
+
+
+def _must_not_wait(waiter: Waiter) -> bool:
+    """Return whether a wait delays more than one client. Later statements queue behind an exclusive request."""
+    return waiter.is_applier or waiter.is_maintenance or waiter.is_exclusive
+
+
+def _kill_sessions(connection: Connection, session_ids: Collection[int]) -> None:
+    import mysql.connector
+
+    for session_id in session_ids:
+        with suppress(mysql.connector.DatabaseError):  # The session may have ended already.
+            kill_session(connection, session_id)
 
 
 def _reason_to_end(connection: Connection, waiters: list[Waiter], blocked_seconds: float) -> str:
