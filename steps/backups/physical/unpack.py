@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import struct
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
@@ -114,44 +114,69 @@ def _final_files(backup: PhysicalBackup) -> _Files:
     return files
 
 
-def _write(backup: PhysicalBackup, files: _Files, target: Path, parallel: int, advance: Callable[[int], None]) -> None:  # noqa: C901
+def _write(backup: PhysicalBackup, files: _Files, target: Path, parallel: int, advance: Callable[[int], None]) -> None:
     settings = backup.recording.settings
     page_size = int(settings["innodb_page_size"])
     for file in files.values():
-        (target / file.name).parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with open(target / file.name, "xb", opener=lambda path, flags: os.open(path, flags, 0o600)) as output:
-            if file.is_new:
-                output.write(page := _first_page(file, page_size, settings["version"]))
-                output.truncate(
-                    _NEW_UNDO_BYTES if file.space >= _FIRST_UNDO_SPACE else _NEW_TABLESPACE_PAGES * len(page)
-                )
+        _create_file(target / file.name, file, page_size, settings)
+    _copy_blocks(backup, files, target, parallel, advance)
+    for file in files.values():
+        _complete_file(target / file.name, file, page_size)
+    _mark_as_clone(target)
 
+
+def _create_file(path: Path, file: _File, page_size: int, settings: Mapping[str, str]) -> None:
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with open(path, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as output:
+        if file.is_new:
+            # The backup may have no page of this file. Crash recovery needs its header to apply the redo log to it.
+            page = _first_page(file, page_size, settings["version"])
+            output.write(page)
+            is_undo = file.space >= _FIRST_UNDO_SPACE
+            output.truncate(_NEW_UNDO_BYTES if is_undo else _NEW_TABLESPACE_PAGES * len(page))
+
+
+def _copy_blocks(
+    backup: PhysicalBackup, files: _Files, target: Path, parallel: int, advance: Callable[[int], None]
+) -> None:
     def copy(item: DataObject) -> None:
         for frame in backup.frames(item.name):
             _write_frame(frame, files, target)
             advance(len(frame))
 
-    def complete(file: _File) -> None:
-        with open(target / file.name, "r+b") as output:
-            written, size = output.seek(0, os.SEEK_END), file.size
-            if file.space_flags != _NO_TABLESPACE:
-                extent = file.page_size(page_size) * max(64, _MIB // page_size)
-                # Round the size up, because InnoDB extends a large tablespace by whole extents.
-                if written >= size and written > extent:
-                    size = -(-written // extent) * extent
-            output.truncate(max(written, size))
-            os.fsync(output.fileno())
-
     with ThreadPoolExecutor(parallel) as pool:
         for stage in _STAGES:  # Write the stages in order, because each one overwrites pages from the one before.
             list(pool.map(copy, (item for item in backup.recording.objects if item.stage == stage)))
-    for file in files.values():
-        complete(file)
-    # Create the marker files that make the server treat the directory as a clone.
-    # Create the `mysql` directory last, so that a server cannot start on an incomplete data directory.
+
+
+def _complete_file(path: Path, file: _File, page_size: int) -> None:
+    """Extend a file to its final size, and flush it to the disk."""
+    with open(path, "r+b") as output:
+        written = output.seek(0, os.SEEK_END)
+        output.truncate(_final_size(file, written, page_size))
+        os.fsync(output.fileno())
+
+
+def _final_size(file: _File, written: int, page_size: int) -> int:
+    """Return the size of a file whose blocks end at `written`. It is never less than that."""
+    if written < file.size:
+        return file.size  # The donor has announced more than it sent.
+    if file.space_flags == _NO_TABLESPACE:
+        return written
+    extent = file.page_size(page_size) * max(64, _MIB // page_size)
+    if written <= extent:
+        return written  # InnoDB extends a small tablespace by single pages.
+    # InnoDB extends a large tablespace by whole extents, so the size is rounded up.
+    extents = (written + extent - 1) // extent
+    return extents * extent
+
+
+def _mark_as_clone(target: Path) -> None:
+    """Create the marker files that make the server treat the directory as a clone."""
     (target / "#clone").mkdir(mode=0o700)
     for marker in ("#status_fix", "#replace_files"):
         (target / "#clone" / marker).touch(mode=0o600)
+    # Create the `mysql` directory last, so that a server cannot start on an incomplete data directory.
     (target / "mysql").mkdir(mode=0o700, exist_ok=True)
 
 
