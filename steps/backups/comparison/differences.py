@@ -6,6 +6,7 @@ import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from steps.backups.comparison.checksums import TableChecksums
 from steps.backups.comparison.definitions import describe_difference, normalize
@@ -43,6 +44,14 @@ class Findings:
         return [f"{text}: {join_names(names, len(names))}." for text, names in self.exceptions.items() if names]
 
 
+class _Definitions(NamedTuple):
+    """The statements that an object's copy should have and has. `exception` names an expected difference to report."""
+
+    expected: list[str]
+    actual: list[str]
+    exception: str = ""
+
+
 def compare_inventories(source: Inventory, copy: Inventory, omitted: Collection[str] = ()) -> Findings:
     """Compare all definitions and accounts. `omitted` names the invalid views that the backup skipped."""
     found = Findings()
@@ -62,37 +71,80 @@ def compare_inventories(source: Inventory, copy: Inventory, omitted: Collection[
     return found
 
 
-def _compare_definition(name: ObjectName, source: Inventory, copy: Inventory, found: Findings) -> None:  # noqa: C901
-    def text(inventory: Inventory, statements: list[str]) -> str:
-        return normalize(name.kind, map(Statement, statements), inventory.collations)
-
-    old, new = ([statement.sql for statement in side.definitions[name]] for side in (source, copy))
-    exception = ""
+def _compare_definition(name: ObjectName, source: Inventory, copy: Inventory, found: Findings) -> None:
+    definitions = _Definitions(
+        expected=[statement.sql for statement in source.definitions[name]],
+        actual=[statement.sql for statement in copy.definitions[name]],
+    )
+    # A restore changes some definitions on purpose. Those changes are removed, so that any other one is still found.
     if name.kind == "table":
-        old, new = [_expected_table(name, source, copy, found)], [_without_added_key(name, source, copy, found)]
-        request, copy_order = source.tables[name].triggers, copy.tables[name].triggers
-        if request != copy_order and sorted(request) == sorted(copy_order):
-            detail = (
-                f"runs its triggers in the order {', '.join(copy_order)}, but {ON_SOURCE} the order is "
-                f"{', '.join(request)}"
-            )
-            found.differences.append(Difference(name.kind, str(name), detail))
+        expected_table = _expected_table(name, source, copy, found)
+        actual_table = _without_added_key(name, source, copy, found)
+        definitions = _Definitions([expected_table], [actual_table])
+        _compare_trigger_order(name, source, copy, found)
     elif name.kind == "event":
-        old, new = ([_EVENT_STATUS.sub(r"\1", sql, count=1) for sql in side] for side in (old, new))
-        exception = "" if name[1:] in copy.enabled_events else DISABLED_EVENTS
-    elif name.kind == "schema" and _READ_ONLY.search(old[0]) and not _READ_ONLY.search(new[0]):
-        old, exception = [_READ_ONLY.sub("", old[0])], "Schemas that are READ ONLY only on the source"
-    elif name.kind == "function" and text(source, old) != text(copy, new):
-        redeclared = list(map(with_reads_sql_data, old))
-        if text(source, redeclared) == text(copy, new):
-            old, exception = redeclared, "Functions that the restore declared READS SQL DATA"
-    if exception:
-        found.exceptions[exception].append(str(name))
-    expected, actual = text(source, old), text(copy, new)
+        definitions = _without_event_status(definitions, is_enabled=(name.schema, name.name) in copy.enabled_events)
+    elif name.kind == "schema":
+        definitions = _without_read_only(definitions)
+    elif name.kind == "function":
+        definitions = _with_declared_data_access(definitions, source, copy)
+    if definitions.exception:
+        found.exceptions[definitions.exception].append(str(name))
+
+    expected = _normalized(name.kind, definitions.expected, source)
+    actual = _normalized(name.kind, definitions.actual, copy)
     if expected != actual:
         found.differences.append(Difference(name.kind, str(name), describe_difference(expected, actual, ON_SOURCE)))
     elif not expected:
+        # Two empty definitions are equal, but they do not show that the objects are.
         found.differences.append(Difference(name.kind, str(name), "has a definition that neither server can show"))
+
+
+def _normalized(kind: str, statements: list[str], inventory: Inventory) -> str:
+    return normalize(kind, map(Statement, statements), inventory.collations)
+
+
+def _compare_trigger_order(name: ObjectName, source: Inventory, copy: Inventory, found: Findings) -> None:
+    source_order = source.tables[name].triggers
+    copy_order = copy.tables[name].triggers
+    # A missing or extra trigger is reported as an object of its own.
+    has_same_triggers = sorted(source_order) == sorted(copy_order)
+    if has_same_triggers and source_order != copy_order:
+        detail = (
+            f"runs its triggers in the order {', '.join(copy_order)}, but {ON_SOURCE} the order is "
+            f"{', '.join(source_order)}"
+        )
+        found.differences.append(Difference(name.kind, str(name), detail))
+
+
+def _without_event_status(definitions: _Definitions, *, is_enabled: bool) -> _Definitions:
+    """Remove ENABLE and DISABLE from both sides, because a restore can keep the copy's events from running."""
+    return _Definitions(
+        expected=[_EVENT_STATUS.sub(r"\1", sql, count=1) for sql in definitions.expected],
+        actual=[_EVENT_STATUS.sub(r"\1", sql, count=1) for sql in definitions.actual],
+        exception="" if is_enabled else DISABLED_EVENTS,
+    )
+
+
+def _without_read_only(definitions: _Definitions) -> _Definitions:
+    """Remove READ ONLY from a schema's definition if only the source has it. The opposite case is a difference."""
+    on_source = definitions.expected[0]
+    is_only_on_source = _READ_ONLY.search(on_source) and not _READ_ONLY.search(definitions.actual[0])
+    if not is_only_on_source:
+        return definitions
+    writable = _READ_ONLY.sub("", on_source)
+    return _Definitions([writable], definitions.actual, "Schemas that are READ ONLY only on the source")
+
+
+def _with_declared_data_access(definitions: _Definitions, source: Inventory, copy: Inventory) -> _Definitions:
+    """Expect READS SQL DATA in a function if that is the only difference, because a restore may have to add it."""
+    actual = _normalized("function", definitions.actual, copy)
+    if _normalized("function", definitions.expected, source) == actual:
+        return definitions
+    redeclared = [with_reads_sql_data(sql) for sql in definitions.expected]
+    if _normalized("function", redeclared, source) != actual:
+        return definitions  # Something else differs, which is reported against the source's own text.
+    return _Definitions(redeclared, definitions.actual, "Functions that the restore declared READS SQL DATA")
 
 
 def _expected_table(name: ObjectName, source: Inventory, copy: Inventory, found: Findings) -> str:
