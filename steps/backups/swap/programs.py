@@ -18,12 +18,16 @@ from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.objects import VIEW_SQL_MODE, create_views, dependents_first, run_statements
 from steps.backups.swap import displaced_tables
 from steps.backups.swap.catalog import read_catalog
+from steps.backups.swap.displaced_tables import Move
 from steps.backups.swap.staging import TemporaryNames, create_schema_statement, qualified
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.core.errors import StepError
 
 _ORDER = (("library",), ("function", "procedure"))
 """The order in which stored programs are created. Libraries are first, because routines depend on them."""
+
+_Programs = dict[tuple[str, str], list[Statement]]
+"""The statements that create each stored program, by its kind and its qualified name."""
 
 _CREATE = re.compile(r"^((?:/\*!\d+ )?CREATE) ")
 _DROP = re.compile(r"(?:/\*!\d+ )?DROP ")
@@ -74,34 +78,58 @@ def alter_schema(connection: Connection, schema: str, statement: str) -> None:
     query(connection, statement if is_alter else displaced_tables.with_schema_name(statement, "ALTER DATABASE", schema))
 
 
-def replace_programs(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:  # noqa: C901
+def replace_programs(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:
     """Replace the options, libraries, routines and views of each fully restored schema, and drop its events."""
     for schema in _whole(plan):
-        created = create_schema_statement(schema)
-        live_definition = str(query(connection, f"SHOW CREATE DATABASE {quoted(schema.name)}")[0][1])
-        # Run ALTER DATABASE only if the options differ, because it waits for every transaction in the schema.
-        if live_definition.rpartition("`")[2] != created.rpartition("`")[2]:
-            alter_schema(connection, schema.name, created)
-    live = [
-        move
-        for schema in _whole(plan)
-        for move in displaced_tables.stored_programs(connection, schema.name, plan.coverage)
-    ]
-    for move in live:
-        if move.kind == "event":
-            query(connection, move.away)
-    current = {key: _text(group) for move in live for key, group in _by_object(statements(move.back)).items()}
+        _replace_options(connection, schema)
+
+    live: list[Move] = []
+    for schema in _whole(plan):
+        live += displaced_tables.stored_programs(connection, schema.name, plan.coverage)
+    live_events = [move for move in live if move.kind == "event"]
+    live_routines = [move for move in live if move.kind != "event"]
+
+    for event in live_events:
+        query(connection, event.away)
     wanted = {schema.name: _by_object(statements(schema.ddl)) for schema in _whole(plan)}
-    for kinds in _ORDER:
-        for name, programs in wanted.items():
-            query(connection, f"USE {quoted(name)}")
-            for key, group in programs.items():
-                if key[0] in kinds and current.get(key) != _text(group):
-                    run_statements(connection, f"routines of {name}", group, missing)
+    _create_changed_routines(connection, live, wanted, missing)
     _replace_views(connection, plan, missing)
+
+    # Routines that the backup lacks are dropped last, because the old views and routines may have called them.
+    for routine in live_routines:
+        key = (routine.kind, qualified((routine.schema, routine.name)))
+        if key not in wanted[routine.schema]:
+            query(connection, routine.away)
+
+
+def _replace_options(connection: Connection, schema: SchemaPlan) -> None:
+    created = create_schema_statement(schema)
+    live_definition = str(query(connection, f"SHOW CREATE DATABASE {quoted(schema.name)}")[0][1])
+    live_options = live_definition.rpartition("`")[2]
+    wanted_options = created.rpartition("`")[2]
+    # Run ALTER DATABASE only if the options differ, because it waits for every transaction in the schema.
+    if live_options != wanted_options:
+        alter_schema(connection, schema.name, created)
+
+
+def _create_changed_routines(
+    connection: Connection, live: list[Move], wanted: dict[str, _Programs], missing: MissingObjects
+) -> None:
+    """Create the libraries and routines that are missing or different. `wanted` has those of the backup, by schema."""
+    current: _Programs = {}
     for move in live:
-        if move.kind != "event" and (move.kind, qualified((move.schema, move.name))) not in wanted[move.schema]:
-            query(connection, move.away)
+        current |= _by_object(statements(move.back))
+
+    for kinds in _ORDER:
+        for schema, programs in wanted.items():
+            query(connection, f"USE {quoted(schema)}")
+            for (kind, name), group in programs.items():
+                if kind not in kinds:
+                    continue
+                # A replacement is DROP and CREATE, between which calls fail. An unchanged routine is spared that.
+                is_unchanged = _text(current.get((kind, name), [])) == _text(group)
+                if not is_unchanged:
+                    run_statements(connection, f"routines of {schema}", group, missing)
 
 
 def _replace_views(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:
@@ -141,7 +169,7 @@ def _whole(plan: RestorePlan) -> list[SchemaPlan]:
     return [schema for schema in plan.schemas if not schema.partial]
 
 
-def _by_object(todo: Iterable[Statement]) -> dict[tuple[str, str], list[Statement]]:
+def _by_object(todo: Iterable[Statement]) -> _Programs:
     return {
         key: list(group) for key, group in groupby(todo, lambda statement: (statement.kind, statement.name)) if key[0]
     }
