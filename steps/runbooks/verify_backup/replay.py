@@ -75,7 +75,7 @@ def _live_cluster(kube: Kube, name: str) -> tuple[Mapping[str, str], Credentials
     return server_addresses(kube.servers(name)), root_credentials(kube, kube.cluster(name))
 
 
-def check_archive(  # noqa: C901
+def check_archive(
     bucket: Bucket, backup: Backup, scratch: Target, live: LiveCluster, compare: CompareOptions | None = None
 ) -> ReplayResult:
     """Replay the binlog archive on a server to which `backup` was restored.
@@ -87,49 +87,75 @@ def check_archive(  # noqa: C901
         Temporary: S3 or the scratch cluster is unavailable. Calling this again resumes the replay.
         StepError: The scratch server has failed.
     """
-    comparison = None
     if backup.physical:
+        # A clone's exact GTID set is known only once a server has recovered it.
         with scratch.session() as connection:
             backup = as_cloned(backup, read_baseline(connection))
+
+    comparison = None
     try:
-        if (extent := _find_history(bucket, backup, wait=compare is not None)) is None:
+        extent = _find_history(bucket, backup, wait=compare is not None)
+        if extent is None:
             note = (
                 "No binlog archive can be replayed on this backup. That requires a backup without `include`, taken "
                 "while archiving is enabled."
             )
             return ReplayResult(notes=(note,))
-        if fork := extent.archive.history.ended_by:
-            return _forked(f"its history forked {fork}")
-        span = span_of(backup, extent)
-        if span is None:
-            return _behind_backup(extent, backup)
-        if span.gap:
-            return ReplayResult(
-                problem=f"The binlog archive has a gap after this backup: {span.gap} were purged before they "
-                "were archived. Recovery to a later time needs a newer backup."
-            )
+        if obstacle := _why_not_replayable(extent, backup):
+            return obstacle
         # Measure the RPO before the replay, so that transactions committed during the replay are not reported as lost.
         rpo = _measure_rpo(extent, live)
         if rpo.problem:
             return rpo
+
         recovery = ScratchRecovery(extent.archive, backup, scratch)
         if compare:
-            manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
-            accounts = manifest.settings.operator_accounts
-            typed = manifest.json_types or bool(manifest.physical)
-            comparison = SourceComparison(extent.archive, backup, scratch, live, compare, accounts, typed)
+            comparison = _new_comparison(bucket, extent, backup, scratch, live, compare)
             comparison.run(recovery.advance)
-        if recovery.result.transactions is None:
+        # A comparison replays up to its snapshot. If there was none, the whole archive is replayed now.
+        has_replayed = recovery.result.transactions is not None
+        if not has_replayed:
             recovery.advance()
     except StepError as error:
         if server_failure(error):
-            raise
+            raise  # This failure says nothing about the archive, so it must not become the archive's verdict.
         found = ReplayResult(problem=f"The binlog archive cannot be replayed: {error}")
     else:
-        found = replace(recovery.result, missing=rpo.missing, rpo_seconds=rpo.rpo_seconds, notes=rpo.notes)
-        if extent.status and extent.status.problem:
-            found = replace(found, notes=(*found.notes, f"The archiver reports: {extent.status.problem.rstrip('.')}."))
+        notes = (*rpo.notes, *_archiver_notes(extent))
+        found = replace(recovery.result, missing=rpo.missing, rpo_seconds=rpo.rpo_seconds, notes=notes)
+    # The tables that were compared before a failure are reported too.
     return replace(found, comparison=comparison.result if comparison else None)
+
+
+def _why_not_replayable(extent: Extent, backup: Backup) -> ReplayResult | None:
+    """Return the result for an archive that does not continue a backup up to the present, or None if it does."""
+    if fork := extent.archive.history.ended_by:
+        return _forked(f"its history forked {fork}")
+    span = span_of(backup, extent)
+    if span is None:
+        return _behind_backup(extent, backup)
+    if span.gap:
+        return ReplayResult(
+            problem=f"The binlog archive has a gap after this backup: {span.gap} were purged before they "
+            "were archived. Recovery to a later time needs a newer backup."
+        )
+    return None
+
+
+def _new_comparison(
+    bucket: Bucket, extent: Extent, backup: Backup, scratch: Target, live: LiveCluster, options: CompareOptions
+) -> SourceComparison:
+    manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
+    accounts = manifest.settings.operator_accounts
+    # A dump keeps the types of the values in JSON documents only if it has recorded them. A clone always does.
+    keeps_json_types = manifest.json_types or bool(manifest.physical)
+    return SourceComparison(extent.archive, backup, scratch, live, options, accounts, keeps_json_types)
+
+
+def _archiver_notes(extent: Extent) -> list[str]:
+    if extent.status and extent.status.problem:
+        return [f"The archiver reports: {extent.status.problem.rstrip('.')}."]
+    return []
 
 
 def _find_history(bucket: Bucket, backup: Backup, *, wait: bool) -> Extent | None:
