@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -191,13 +191,14 @@ def _record_as_chosen(
     return recording
 
 
-def _record(  # noqa: C901
+def _record(
     writer: BackupWriter,
     credentials: Credentials,
     options: PhysicalOptions,
     new_encoder: Callable[[int], BlockEncoder] | None = None,
 ) -> Recording:
-    bar, lock = Progress(f"backup {options.name}", 0, "bytes"), threading.Lock()
+    bar = Progress(f"backup {options.name}", 0, "bytes")
+    lock = threading.Lock()
     limiter = RateLimiter(options.rate_limit * 1e6)
 
     def advance(stage: int, size: int) -> None:
@@ -219,24 +220,16 @@ def _record(  # noqa: C901
     monitoring = _dial(credentials, options, BLOCKED_SECONDS)
     try:
         with monitoring as control, _dial(credentials, options) as main, ThreadPoolExecutor(1) as pool:
-            query(control, f"SET SESSION wait_timeout = {donor_session.MONITOR_TIMEOUT_SECONDS}")
-            donor_session.take_lock(control, donor_session.MONITOR_LOCK, options.pod)
-            if abandoned := donor_session.holder(control, donor_session.CLONE_LOCK):
-                donor_session.end_session(control, abandoned, options.pod)
-            donor_session.take_lock(main, donor_session.CLONE_LOCK, options.pod)
+            _reserve_donor(control, main, options.pod)
             assert main.connection_id is not None
-            monitor, session_id = Monitor(control, recorder, options.pod), main.connection_id
+            session_id = main.connection_id
+            monitor = Monitor(control, recorder, options.pod)
             running = pool.submit(recorder.run, main)
             try:
-                while wait([running], CHECK_SECONDS).not_done and not recorder.failure:
-                    monitor.check(polling.now())
-                if recorder.failure:
-                    raise recorder.failure
-                recording = running.result()
+                recording = _wait_for_recording(running, recorder, monitor)
             except BaseException as error:
-                recorder.abort(error)
-                if not _release_donor(credentials, options, session_id) and Stage.PAGE_COPY in recorder.stages:
-                    log("archived-redo-may-remain", server=options.pod, remedy=_REDO_REMEDY)
+                # Leaving the pool waits for the recorder, which may hang in an upload. The donor is released first.
+                _abort_clone(recorder, error, credentials, options, session_id)
                 raise
     except CloneError as error:
         raise _explain(error, options.pod, credentials.user) from error
@@ -244,6 +237,37 @@ def _record(  # noqa: C901
         raise Temporary(f"The connection to {options.pod} was lost during the backup: {error}") from error
     bar.finish()
     return recording
+
+
+def _reserve_donor(control: Connection, main: Connection, pod: str) -> None:
+    """Take the named locks of the monitoring session `control` and of the clone session `main`."""
+    query(control, f"SET SESSION wait_timeout = {donor_session.MONITOR_TIMEOUT_SECONDS}")
+    donor_session.take_lock(control, donor_session.MONITOR_LOCK, pod)
+    if abandoned := donor_session.holder(control, donor_session.CLONE_LOCK):
+        # The monitor's lock was free, so the step that started this clone is gone.
+        donor_session.end_session(control, abandoned, pod)
+    donor_session.take_lock(main, donor_session.CLONE_LOCK, pod)
+
+
+def _wait_for_recording(running: Future[Recording], recorder: Recorder, monitor: Monitor) -> Recording:
+    """Check the donor regularly until the recorder has finished or failed."""
+    while wait([running], CHECK_SECONDS).not_done and not recorder.failure:
+        monitor.check(polling.now())
+    if recorder.failure:
+        # One connection has failed. The others may be blocked, so their end is not awaited.
+        raise recorder.failure
+    return running.result()
+
+
+def _abort_clone(
+    recorder: Recorder, error: BaseException, credentials: Credentials, options: PhysicalOptions, session_id: int
+) -> None:
+    recorder.abort(error)
+    is_released = _release_donor(credentials, options, session_id)
+    has_archived_redo = Stage.PAGE_COPY in recorder.stages
+    if has_archived_redo and not is_released:
+        # A donor that does not respond may have crashed, and then does not delete that redo.
+        log("archived-redo-may-remain", server=options.pod, remedy=_REDO_REMEDY)
 
 
 def _release_donor(credentials: Credentials, options: PhysicalOptions, session_id: int) -> bool:
