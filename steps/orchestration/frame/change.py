@@ -140,6 +140,8 @@ class Change(ABC, Generic[Options, Outputs, Found]):
             at once, and the exit handler rolls back.
         always_asks: Whether `preflight` asks for approval on every cluster, and not only in production.
         records_start: Whether a runbook without `cluster_lock` records that it began, for a later attempt's summary.
+        has_own_lock: Whether a runbook without `cluster_lock` guards a switch with a lock of its own. The frame then
+            keeps the run's history, and `may_have_changed` must recognize an earlier attempt.
         stop_reason: Returns the reason to stop after a SIGTERM, or an empty string.
         verified: Whether the change has passed `verify`.
         held: The cluster lock. It exists from `apply` onwards, if the declaration has `cluster_lock`.
@@ -149,6 +151,7 @@ class Change(ABC, Generic[Options, Outputs, Found]):
     polls_stop_reason: ClassVar[bool] = False
     always_asks: ClassVar[bool] = False
     records_start: ClassVar[bool] = False
+    has_own_lock: ClassVar[bool] = False
     verified = False
     _failure = ""
     _earlier_change = ""
@@ -342,6 +345,12 @@ class Change(ABC, Generic[Options, Outputs, Found]):
 
     def _load_earlier_attempts(self) -> None:
         """Read what earlier attempts did, and wait for a switch that one of them has left running."""
+        if self.has_own_lock:
+            # There is no cluster lock that would show an interruption, so the runbook decides if there was one.
+            self._earlier_history = self._history_store.read()
+            if self.may_have_changed() and not self.dry_run:
+                wait_for_group_action(self.kube, self.cluster)
+            return
         if not self.interrupted:
             return
         began = f"An earlier attempt of this run began the change at {self.interrupted.since}."
@@ -357,6 +366,8 @@ class Change(ABC, Generic[Options, Outputs, Found]):
 
     def _outputs_with_history(self, plan: Plan[Found]) -> Outputs:
         """Return the outputs of an attempt that has started the change, with the run's history in `summary`."""
+        if self.has_own_lock:
+            self._history_store.remove()  # For other runbooks, the release of the cluster lock has removed it.
         outputs: Any = self.outputs("", plan.found)
         has_summary = "summary" in getattr(outputs, "__dataclass_fields__", ()) and isinstance(outputs.summary, str)
         if self._final_history and has_summary:

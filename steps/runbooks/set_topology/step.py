@@ -1,7 +1,7 @@
 """The set-topology step, which switches a group between single-primary and multi-primary mode.
 
 It does not take the cluster lock. The multi-primary annotation is a lock of its own, which may outlive the run, and it
-stores what the rollback needs. The step therefore replaces the parts of the frame that depend on the cluster lock.
+stores what the rollback needs.
 """
 
 from __future__ import annotations
@@ -29,7 +29,6 @@ from steps.cluster.operations.group_mode.switch import divergence_refusals, role
 from steps.cluster.operations.restarts.soundness import DIVERGENCE
 from steps.cluster.operations.switching import rules as switching
 from steps.cluster.operations.switching.candidates import unready_members, unready_refusals
-from steps.cluster.operations.switching.pending import wait_for_group_action
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.topology import Topology
 from steps.cluster.state.waiting import ClusterSnapshot, read_cluster, read_settled_cluster
@@ -114,6 +113,7 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
     """
 
     declaration = RUNBOOK
+    has_own_lock = True
     record: multi_primary.MultiPrimaryMode | None = None
     mode: Mode | None = None
     result = ""
@@ -244,15 +244,6 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
             items.append(f"it would switch back after {lifetime}" if lifetime else "it would stay in this mode")
             items += _warnings(lifetime)
         return "\n".join([f"This would switch {self.cluster} to {found.target.value} mode:", *numbered(items)])
-
-    def _load_earlier_attempts(self) -> None:
-        self._earlier_history = self._history_store.read()
-        if self.may_have_changed() and not self.dry_run:
-            wait_for_group_action(self.kube, self.cluster)
-
-    def _outputs_with_history(self, plan: Plan[_Found]) -> SetTopologyOutputs:
-        self._history_store.remove()
-        return super()._outputs_with_history(plan)
 
     def may_have_changed(self) -> bool:
         """Return whether an earlier attempt may have written the multi-primary annotation or started a switch."""
