@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 
 from steps.clients.mysql.gtid import SHOWN_CHARACTERS, describe_gtids
@@ -12,8 +11,6 @@ from steps.cluster.operations.repair.state import Survey
 from steps.core.text import counted, numbered, wrapped
 from steps.runbooks.repair_cluster.archive import NOT_ENABLED
 
-_DESCRIBED_GTIDS = re.compile(r"[\d,]+ transactions? \([^)]*\)")
-"""Matches a result of `describe_gtids`."""
 _AFTER_FORK = (
     "Every standby of this cluster then stops, and may have transactions that the cluster has lost. To replace it, run "
     "backup on this cluster, and then create-standby with a new name. A mirror keeps the old history and copies the "
@@ -51,7 +48,8 @@ def scope(survey: Survey, plan: Plan) -> list[str]:
     if source and (not plan.is_running or source.rejects_members):
         phrases.append(f"starting from {plan.source}")
     if not plan.is_running:
-        phrases += [_DESCRIBED_GTIDS.sub("transactions", each) for each in (*plan.losses, *plan.spreads)]
+        # If a plan does not state the kinds of its losses, the approval covers only their exact text.
+        phrases += plan.loss_kinds or (*plan.losses, *plan.spreads)
     return phrases
 
 

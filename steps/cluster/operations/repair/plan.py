@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
 
@@ -100,6 +101,7 @@ class Plan:
         may_clear: Whether the refusals could disappear by themselves within a short time.
         spreads: Errant transactions that the other members receive from the source.
         choices: If the user must choose the source, the request for each possible one, and its plan.
+        loss_kinds: The sentences of `losses` and `spreads` without their GTIDs, which can change before an approval.
     """
 
     situation: str
@@ -112,6 +114,38 @@ class Plan:
     may_clear: bool = False
     spreads: tuple[str, ...] = ()
     choices: tuple[tuple[Request, Plan], ...] = ()
+    loss_kinds: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Loss:
+    """Transactions that a repair discards or spreads.
+
+    Attributes:
+        kind: `text` without any GTID or count. An approval stores its digest, so a new wording would refuse the runs
+            that wait for approval during an upgrade.
+    """
+
+    text: str
+    kind: str
+
+    @classmethod
+    def unknown(cls, text: str) -> _Loss:
+        """Describe transactions whose GTIDs cannot be determined."""
+        return cls(text=text, kind=text)
+
+    @classmethod
+    def held_by(cls, holder: str, gtids: GtidSet, clause: str) -> _Loss:
+        return cls(text=f"{holder} has {describe_gtids(gtids)} {clause}", kind=f"{holder} has transactions {clause}")
+
+
+def _with_losses(plan: Plan, losses: Sequence[_Loss], spreads: Sequence[_Loss] = ()) -> Plan:
+    return replace(
+        plan,
+        losses=tuple(each.text for each in losses),
+        spreads=tuple(each.text for each in spreads),
+        loss_kinds=tuple(each.kind for each in (*losses, *spreads)),
+    )
 
 
 def make_plan(survey: Survey, request: Request) -> Plan:
@@ -164,12 +198,9 @@ def _end_split(survey: Survey, request: Request) -> Plan:
     # Stop the primaries last, so that no other member is elected and accepts writes.
     others = [pod for group in survey.groups if group != kept for pod in group]
     others.sort(key=lambda pod: survey.servers[pod].is_primary)
-    return Plan(
-        situation=situation,
-        source=request.winner,
-        actions=tuple(_exclude(pod) for pod in others),
-        losses=(f"everything that was written to {join_names(others)} since the groups separated is lost",),
-    )
+    plan = Plan(situation=situation, source=request.winner, actions=tuple(_exclude(pod) for pod in others))
+    loss = _Loss.unknown(f"everything that was written to {join_names(others)} since the groups separated is lost")
+    return _with_losses(plan, [loss])
 
 
 def _complete_group(survey: Survey, request: Request, group: list[str]) -> Plan:
@@ -207,25 +238,25 @@ def _complete_group(survey: Survey, request: Request, group: list[str]) -> Plan:
     situation = f"the group is running with primary {primary}"
     if status.rejects_members:
         situation += ", but rejects members that try to join. If a write hangs, the repair first restarts the group"
-    return Plan(
+    plan = Plan(
         situation=situation,
         source=primary,
         is_running=True,
         actions=(*_exclusions(survey, primary, outside), *_resets(survey), *registrations, *rejoins, *releases),
         outsiders=outsiders,
-        losses=tuple(_known_losses(survey, primary, outside)),
         refusals=tuple(refusals),
     )
+    return _with_losses(plan, _known_losses(survey, primary, outside))
 
 
 def _await_forced_quorum(survey: Survey, pod: str) -> Plan:
     """Plan for a quorum that is already being forced. The operator does that without comparing transactions."""
     outside = [name for name, status in survey.servers.items() if not status.peers]
-    return Plan(
+    plan = Plan(
         situation=f"a quorum is being forced on {pod}, which cannot be interrupted",
         actions=(*_exclusions(survey, pod, outside), *_waits(survey)),
-        losses=(*_unreachable_losses(survey, pod), *_known_losses(survey, pod, outside)),
     )
+    return _with_losses(plan, [*_unreachable_losses(survey, pod), *_known_losses(survey, pod, outside)])
 
 
 def _restart_stuck_group(survey: Survey, pod: str) -> Plan:
@@ -271,7 +302,7 @@ def _restart_from(survey: Survey, request: Request, source: str, situation: str,
     # The operator forces a quorum without comparing transactions, so it must not get the chance to lose any.
     if request.may_wait and not (losses or is_sole):
         waits += _operator_waits(survey, partition)
-    return Plan(
+    plan = Plan(
         situation=situation,
         source=source,
         actions=(
@@ -284,19 +315,18 @@ def _restart_from(survey: Survey, request: Request, source: str, situation: str,
             *_releases(survey, RELEASE_SECONDS),
         ),
         outsiders=outsiders,
-        losses=losses,
         refusals=tuple(_restart_refusals(survey, request, source, possible_losses)),
         may_clear=may_clear,
-        spreads=tuple(_describe_errant(survey, [source], GtidSet())),
     )
+    return _with_losses(plan, losses, spreads=_describe_errant(survey, [source], GtidSet()))
 
 
-def _restart_refusals(survey: Survey, request: Request, source: str, possible_losses: list[str]) -> list[str]:
+def _restart_refusals(survey: Survey, request: Request, source: str, possible_losses: list[_Loss]) -> list[str]:
     refusals = [*_cluster_set_refusals(survey, source), *_required_refusals(survey, request, source)]
     if survey.servers[source].uuid != request.sole_member:
         refusals += _fencing_refusals(survey, request, source)
     if possible_losses and not request.accept_unreachable:
-        losses = ", and ".join(possible_losses)
+        losses = ", and ".join(each.text for each in possible_losses)
         refusals.append(f"{losses}: bring the data back, or set accept=unreachable to go on without it")
     return refusals
 
@@ -340,14 +370,14 @@ def _choices(survey: Survey, request: Request) -> tuple[tuple[Request, Plan], ..
     return tuple(sorted(choices, key=lambda each: bool(each[1].spreads)))
 
 
-def _describe_errant(survey: Survey, pods: list[str], accepted: GtidSet) -> list[str]:
+def _describe_errant(survey: Survey, pods: list[str], accepted: GtidSet) -> list[_Loss]:
     descriptions = []
     for pod in pods:
         errant = find_errant(survey, pod) - accepted
         if local := with_uuids(errant, survey.server_uuids):
-            descriptions.append(f"{pod} has {describe_gtids(local)} that the group never committed")
+            descriptions.append(_Loss.held_by(pod, local, "that the group never committed"))
         if foreign := errant - local:
-            descriptions.append(f"{pod} has {describe_gtids(foreign)} from another source, possibly outside the group")
+            descriptions.append(_Loss.held_by(pod, foreign, "from another source, possibly outside the group"))
     return descriptions
 
 
@@ -371,7 +401,7 @@ def _choose_source(survey: Survey, request: Request) -> tuple[str, list[str]]:
                 return "", [f"from={winner} is only behind {pod}, which has {describe_gtids(extra)} more: omit from"]
         return winner, []
     complete = [pod for pod in candidates if all(servers[pod].held.contains(servers[each].held) for each in with_data)]
-    errant = _describe_errant(survey, with_data, request.required)
+    errant = [each.text for each in _describe_errant(survey, with_data, request.required)]
     if complete and not survey.diverged:
         if errant:
             return "", [f"{', '.join(errant)}: set from=POD to the server whose data all members are to have"]
@@ -455,28 +485,29 @@ def _required_refusals(survey: Survey, request: Request, source: str) -> list[st
     return []
 
 
-def _unreachable_losses(survey: Survey, source: str) -> list[str]:
+def _unreachable_losses(survey: Survey, source: str) -> list[_Loss]:
     """Describe the transactions that may exist although no responding server has them."""
-    losses = [f"{pod} does not respond and could have transactions that {source} lacks" for pod in survey.absent]
-    losses += [
-        f"the old volume of {pod} could have had transactions that {source} lacks" for pod in replaced(survey, source)
-    ]
+    losses = []
+    for pod in survey.absent:
+        losses.append(_Loss.unknown(f"{pod} does not respond and could have transactions that {source} lacks"))
+    for pod in replaced(survey, source):
+        losses.append(_Loss.unknown(f"the old volume of {pod} could have had transactions that {source} lacks"))
     archived = survey.archived or GtidSet()
     for status in survey.servers.values():
         archived -= status.held
     if archived:
-        losses.append(f"the binlog archive has {describe_gtids(archived)} that no responding server has")
+        losses.append(_Loss.held_by("the binlog archive", archived, "that no responding server has"))
     return losses
 
 
-def _known_losses(survey: Survey, source: str, outside: list[str]) -> list[str]:
+def _known_losses(survey: Survey, source: str, outside: list[str]) -> list[_Loss]:
     losses = []
     for pod in outside:
         status = survey.servers.get(pod)
         if pod in survey.diverged:
-            losses.append(f"{pod} has other transactions than {source} under the same GTIDs")
+            losses.append(_Loss.unknown(f"{pod} has other transactions than {source} under the same GTIDs"))
         elif status and status.registered and (extra := status.held - survey.servers[source].held):
-            losses.append(f"{pod} has {describe_gtids(extra)} that {source} lacks")
+            losses.append(_Loss.held_by(pod, extra, f"that {source} lacks"))
     return losses
 
 

@@ -416,6 +416,69 @@ def test_approval_covers_more_lost_transactions_and_a_restart_by_the_operator():
     assert beyond_approval(down, survey(server(A, 9), server(B, online=(B, C)), server(C, online=(B, C)))) == []
 
 
+@pytest.mark.parametrize(
+    ("state", "winner", "phrases"),
+    [
+        (
+            survey(server(A), server(B), STOPPED, archived=gtids(1200)),
+            "",
+            [
+                "starting from db-0",
+                "db-2 does not respond and could have transactions that db-0 lacks",
+                "the binlog archive has transactions that no responding server has",
+            ],
+        ),
+        (
+            survey(server(A), server(B), server(C, view=View("new", ()), executed=GtidSet(), registered={})),
+            "",
+            ["starting from db-0", "the old volume of db-2 could have had transactions that db-0 lacks"],
+        ),
+        (
+            survey(server(A, executed=gtids(10, f"{A}:1,{ERRANT}")), server(B), server(C, 12)),
+            A,
+            [
+                "keeping db-2 out of the group",
+                "starting from db-0",
+                "db-2 has transactions that db-0 lacks",
+                "db-0 has transactions that the group never committed",
+                "db-0 has transactions from another source, possibly outside the group",
+            ],
+        ),
+        (
+            survey(server(A), server(B), server(C), diverged=frozenset({C}), reference=A),
+            A,
+            [
+                "keeping db-2 out of the group",
+                "starting from db-0",
+                "db-2 has other transactions than db-0 under the same GTIDs",
+            ],
+        ),
+        (
+            survey(server(A, online=(A, B)), server(B, online=(A, B)), server(C, online=(C,))),
+            A,
+            [
+                "keeping db-2 out of the group",
+                "starting from db-0",
+                "everything that was written to db-2 since the groups separated is lost",
+            ],
+        ),
+        (
+            survey(server(A, online=(A,), lost=(B, C), busy=FORCING), server(B, 11), STOPPED),
+            "",
+            [
+                "keeping db-1 out of the group",
+                "db-2 does not respond and could have transactions that db-0 lacks",
+                "db-1 has transactions that db-0 lacks",
+            ],
+        ),
+    ],
+    ids=["absent", "replaced", "errant", "diverged", "split", "forcing"],
+)
+def test_scope_has_the_phrases_that_earlier_releases_recorded(state, winner, phrases):
+    """An approval stores digests of these phrases, so a run that waits during an upgrade needs the same ones."""
+    assert scope(state, make_plan(state, replace(ACCEPT, winner=winner))) == phrases
+
+
 def automatic(*members, request=None):
     state, request = survey(*members), request or Request()
     assert not make_plan(state, request).refusals
