@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 EPOCH = datetime.fromtimestamp(0, UTC)
 
@@ -20,6 +20,16 @@ def require_time(text: str) -> datetime:
     """Parse an ISO 8601 time and keep its offset. The default time zone is UTC. Raise ValueError if it is invalid."""
     parsed = datetime.fromisoformat(text)
     return parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)
+
+
+def from_microseconds(microseconds: int) -> datetime:
+    """Convert microseconds since 1970, as in a binary log's commit times, without the rounding of a float."""
+    return EPOCH + timedelta.resolution * microseconds
+
+
+def to_microseconds(time: datetime) -> int:
+    """Return the exact number of microseconds since 1970."""
+    return (time - EPOCH) // timedelta.resolution
 
 
 def format_time(time: datetime) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import cached_property
 from typing import TypeVar
 
@@ -19,7 +19,7 @@ from steps.cluster.model.client import CLUSTER_LABEL, NO_REPLICA
 from steps.cluster.model.resource import Cluster as InnoDBCluster
 from steps.cluster.state.topology import query_view
 from steps.core.errors import StepError
-from steps.core.timestamps import EPOCH
+from steps.core.timestamps import EPOCH, from_microseconds
 from tiphys.binlogs.screening import Passed
 from tiphys.clients.cluster import Cluster
 from tiphys.clients.mysql_login import root_login
@@ -44,7 +44,7 @@ class Member:
         self.online = any(member.id == view.own_id and member.is_online for member in view.members)
         self.primary = self.online and view.writable
         self.executed, self.purged = GtidSet.parse(executed), GtidSet.parse(purged)
-        self.now = EPOCH + timedelta(microseconds=microseconds)
+        self.now = from_microseconds(microseconds)
 
     @contextmanager
     def session(self) -> Iterator[Connection]:

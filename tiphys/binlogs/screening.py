@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import io
 from collections.abc import Collection, Iterator
-from datetime import datetime, timedelta
+from datetime import datetime
 from itertools import groupby, starmap
 from typing import NamedTuple
 
@@ -13,7 +13,7 @@ from steps.clients.mysql.binlog.rows import TableMap
 from steps.clients.mysql.binlog.scanner import Batch, Handling, Scanner, Screen
 from steps.clients.mysql.gtid import Gtid
 from steps.clients.mysql.tokens import Name
-from steps.core.timestamps import EPOCH
+from steps.core.timestamps import to_microseconds
 from tiphys.binlogs.filters import ROW_KINDS, ChangeFilter
 from tiphys.binlogs.shortlist import Shortlist
 from tiphys.binlogs.summary import Change
@@ -73,8 +73,8 @@ def statements_of(reader: Scanner) -> Iterator[Transaction | Passed]:
 def _split(batch: Batch, checksum_bytes: int, window: Window, screen: Screen | None) -> Iterator[Transaction | Passed]:
     reader = Scanner(io.BufferedReader(io.BytesIO(batch.data), len(batch.data)))
     reader.checksum_bytes = checksum_bytes
-    begin = (window.begin - EPOCH) // timedelta.resolution
-    end = (window.end - EPOCH) // timedelta.resolution
+    begin = to_microseconds(window.begin)
+    end = to_microseconds(window.end)
     if screen is None and begin <= min(batch.times) and max(batch.times) <= end:
         # All transactions are needed, so a second scan would only add work.
         yield from reader.transactions()

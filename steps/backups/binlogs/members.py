@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.state.topology import query_view
 from steps.core.errors import StepError, Temporary
 from steps.core.threads import map_in_threads
-from steps.core.timestamps import EPOCH
+from steps.core.timestamps import from_microseconds
 
 TIMEOUT_SECONDS = 2.0
 _LOG_SQL = (
@@ -91,7 +91,7 @@ def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[Me
             group=str(group),
             online=online,
             primary=online and view.writable,
-            time=EPOCH + timedelta(microseconds=microseconds),
+            time=from_microseconds(microseconds),
             executed=GtidSet.parse(executed),
             purged=GtidSet.parse(purged),
             encrypted=bool(encrypted),

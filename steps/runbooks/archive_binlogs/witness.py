@@ -14,7 +14,6 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
-from datetime import datetime, timedelta
 from itertools import chain
 
 from steps.backups.binlogs.archive.documents import Piece
@@ -31,7 +30,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-from steps.core.timestamps import EPOCH
+from steps.core.timestamps import to_microseconds
 
 WAIT_SECONDS = 3.0
 """Maximum expected delay between a commit on a secondary and the same commit on the primary."""
@@ -119,7 +118,7 @@ class Witness:
                 self._times[item.source].update(zip(item.numbers, item.times, strict=True))
             elif isinstance(item, Transaction):
                 committed = comparable_time(item)
-                self._times[item.gtid.source][item.gtid.number] = _microseconds(committed) if committed else None
+                self._times[item.gtid.source][item.gtid.number] = to_microseconds(committed) if committed else None
             elif time.monotonic() > deadline:
                 # The primary has not sent the transaction within `WAIT_SECONDS`, so check that its binary log has it.
                 if not self._is_logged(gtid, primary):
@@ -140,11 +139,7 @@ def _describe(item: Transaction | Batch) -> tuple[str, dict[int, int], Sequence[
         return item.source, dict(zip(item.numbers, item.times, strict=True)), item.server_ids
     first = next(item.events)
     item.events = chain([first], item.events)
-    return item.gtid.source, {item.gtid.number: _microseconds(item.committed)}, [HEADER.unpack_from(first.data)[2]]
-
-
-def _microseconds(committed: datetime) -> int:
-    return (committed - EPOCH) // timedelta.resolution
+    return item.gtid.source, {item.gtid.number: to_microseconds(item.committed)}, [HEADER.unpack_from(first.data)[2]]
 
 
 class MemberUnchecked(Temporary):

@@ -8,7 +8,7 @@ import json
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import IO, cast
 
 import zstandard
@@ -31,7 +31,7 @@ from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.retry import ObjectArchived
 from steps.core.errors import StepError
-from steps.core.timestamps import EPOCH
+from steps.core.timestamps import from_microseconds
 
 PIECE_BYTES = 8 << 20
 """Maximum size of the events in a binlog piece. When it is reached, the archiver starts a new piece."""
@@ -71,7 +71,7 @@ class PieceWriter:
         """Append ordinary transactions. If this fails, the binlog piece must be aborted."""
         self._write(batch.data)
         self._batched.setdefault(batch.source, []).extend(batch.numbers)
-        self._times += [EPOCH + timedelta(microseconds=time) for time in (min(batch.times), max(batch.times))]
+        self._times += [from_microseconds(min(batch.times)), from_microseconds(max(batch.times))]
         self._largest = max(self._largest, batch.largest)
         self.size += len(batch.data)
 

@@ -11,14 +11,14 @@ import struct
 import uuid
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import lru_cache
 from typing import NamedTuple
 from zlib import crc32
 
 from steps.clients.mysql.gtid import Gtid
 from steps.core.errors import StepError
-from steps.core.timestamps import EPOCH
+from steps.core.timestamps import from_microseconds
 
 MAGIC = b"\xfebin"
 HEADER = struct.Struct("<IBIIIH")
@@ -107,7 +107,7 @@ class BinlogReader:
                 except (struct.error, LookupError, ValueError) as error:
                     raise CorruptBinlog("a GTID event cannot be read") from error
                 events = self._events(event, size - length)
-                yield Transaction(gtid, EPOCH + timedelta(microseconds=microseconds), size, events)
+                yield Transaction(gtid, from_microseconds(microseconds), size, events)
                 _drain(events)
             elif event.type in _BETWEEN_TRANSACTIONS:
                 yield event

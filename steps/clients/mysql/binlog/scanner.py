@@ -13,7 +13,7 @@ from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import datetime
 from enum import IntFlag
 from functools import cached_property
 from pathlib import Path
@@ -23,7 +23,7 @@ from steps.clients.mysql.binlog.events import HEADER, BinlogReader, Event, Trans
 from steps.clients.mysql.binlog.rows import TABLE_ID, TableMap, read_table_map
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.core.lua import address_of, has_luajit, run_lua
-from steps.core.timestamps import EPOCH
+from steps.core.timestamps import from_microseconds
 
 _CODE = Path(__file__).with_name("scanner.lua")
 _FIELDS = 4
@@ -98,7 +98,7 @@ class Batch:
     def commits(self) -> Iterator[tuple[Gtid, datetime]]:
         """Yield the GTID and the commit time of each transaction."""
         for number, time in zip(self.numbers, self.times, strict=True):
-            yield Gtid(self.source, number), EPOCH + timedelta.resolution * time
+            yield Gtid(self.source, number), from_microseconds(time)
 
     def rewritten(self, server_id: int, position: int, keeps_text: bool) -> bytes:
         """Return the events for a replica's log at `position`, without those of the tables that the screen omits.
