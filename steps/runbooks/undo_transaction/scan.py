@@ -15,7 +15,7 @@ from typing import NamedTuple, NoReturn
 from steps.backups.binlogs.statements.query_event import is_begin, read_query
 from steps.backups.binlogs.statements.statement import Statement, parse
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
-from steps.clients.mysql.binlog.events import HEADER, QUERY, Event, Transaction, event_body
+from steps.clients.mysql.binlog.events import HEADER, QUERY, XA_PREPARE, Event, Transaction, event_body
 from steps.clients.mysql.binlog.payload import plain_events
 from steps.clients.mysql.binlog.row_images import (
     CASCADES_LOGGED,
@@ -56,7 +56,7 @@ from steps.runbooks.undo_transaction.server import Server
 from steps.runbooks.undo_transaction.source import Log
 from steps.runbooks.undo_transaction.store import KeyedImage, Store, Table
 
-_INCIDENT, _XA_PREPARE = 26, 38
+_INCIDENT = 26
 _NO_CHANGE = ("SAVEPOINT", "COMMIT", "ANALYZE", "OPTIMIZE", "FLUSH")
 _RowChange = tuple[KeyedImage | None, KeyedImage | None, bytes | None]
 
@@ -284,7 +284,7 @@ class Scan:
             self._read_statement(reading.gtid, statement, reading.is_wanted, alteration)
 
     def _read_other_event(self, gtid: Gtid, event: Event) -> None:
-        if event.type == _XA_PREPARE and event.data[HEADER.size]:
+        if event.type == XA_PREPARE and event.data[HEADER.size]:
             # The one-phase flag is set (XA COMMIT ... ONE PHASE), so the transaction does not stay prepared.
             self._prepared = {xid: other for xid, other in self._prepared.items() if other != gtid}
         elif event.type == _INCIDENT:

@@ -13,6 +13,7 @@ from itertools import compress
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.impact.baseline import Missing, load_baseline
 from steps.backups.binlogs.impact.catalog import Catalog, Hints, Step
+from steps.backups.binlogs.impact.empty_xa import XA_PREFIX, EmptyXaTransactions
 from steps.backups.binlogs.impact.partial import Dependencies, narrowed
 from steps.backups.binlogs.impact.replaced_rows import ReplacedRows
 from steps.backups.binlogs.impact.row_changes import Route, RowChanges
@@ -40,8 +41,8 @@ from steps.clients.mysql.tokens import Name
 from steps.core.log import progress
 
 _ROUTINES = ("PROCEDURE", "FUNCTION")
-_WITHIN_TRANSACTION = ("SAVEPOINT", "ROLLBACK", "COMMIT")
-"""Statements that have no effect if their transaction has no rows. XA is not one, because it spans two GTIDs."""
+_WITHIN_TRANSACTION = ("SAVEPOINT", "ROLLBACK", "COMMIT", "XA")
+"""Statements that have no effect if their transaction has no rows. XA spans two GTIDs, so see `empty_xa`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -155,6 +156,7 @@ class _Pass:
         self._rows = RowChanges(self._catalog)
         self._replaced = ReplacedRows(self._catalog)
         self._stored = StoredColumns(self._catalog)
+        self._empty_xa = EmptyXaTransactions()
         self._privileges = PrivilegeSettings(dump.users, accounts.user)
         load_baseline(self._catalog, self._statements, dump, invisible_key=copy.invisible_key, missing=copy.missing)
         self._dependencies = Dependencies(self._catalog)
@@ -231,6 +233,7 @@ class _Pass:
         # The scanner also shows harmless transactions, such as compressed ones, so being shown is not decisive.
         is_decisive = gtid in self._named
         is_effective = False
+        xa_statement = ""
         state = (self._version(), self._catalog.findings)
         tables: dict[bytes, tuple[TableMap, Route]] = {}
         for index, event in enumerate(plain_events(transaction.events, checksum_bytes)):
@@ -247,7 +250,16 @@ class _Pass:
             elif event.type == QUERY and not is_begin(event, checksum_bytes):
                 query = read_query(event, checksum_bytes)
                 is_effective = is_effective or parse(query.sql).verb not in _WITHIN_TRANSACTION
+                if query.sql.startswith(XA_PREFIX):
+                    xa_statement = query.sql
                 self._statement(step, query, transaction.committed)
+        if xa_statement:
+            # A skipped part is never sent, so it does not make the other part empty.
+            is_emptied = self._empty_xa.follow(xa_statement, event, has_changes=is_effective or is_skipped)
+            is_effective = not is_emptied
+            if is_emptied:
+                self._script.set_emptied(start)
+                is_decisive = True  # A pass that reuses this summary must empty the same transactions.
         if is_decisive or state != (self._version(), self._catalog.findings):
             self._decisive.add([gtid])
         if is_effective and self._plan.only:

@@ -38,9 +38,17 @@ class _Mapped(NamedTuple):
 
 def edit_transaction(script: Script, start: Position, events: Iterable[Event], checksum_bytes: int) -> Iterator[Event]:
     """Yield the events of the transaction at `start`, edited for the restored copy."""
-    if not script.rules and start not in script.edits:
+    if script.is_emptied(start):
+        gtid_event = next(iter(events))
+        yield gtid_event
+        yield from _empty_transaction(gtid_event, checksum_bytes)
+    elif script.rules or start in script.edits:
+        yield from _edited(script, start, events, checksum_bytes)
+    else:
         yield from map(_without_cascades, plain_events(events, checksum_bytes))
-        return
+
+
+def _edited(script: Script, start: Position, events: Iterable[Event], checksum_bytes: int) -> Iterator[Event]:
     edits, in_transaction = script.edits.get(start, {}), False
     tables: dict[bytes, _Mapped] = {}
     unsent: list[_Mapped] = []
@@ -90,8 +98,13 @@ def _rewritten(event: Event, rewrite: Rewrite, in_transaction: bool, checksum_by
     if rewrite != OMIT:
         query = read_query(event, checksum_bytes)
         yield query.rewritten(rewrite.sql, checksum_bytes, check_foreign_keys=rewrite.check_foreign_keys)
-    elif not in_transaction:  # Replace the transaction with an empty one, so that the replica still records its GTID.
-        yield from (control_event(event, sql, checksum_bytes) for sql in ("BEGIN", "COMMIT"))
+    elif not in_transaction:
+        yield from _empty_transaction(event, checksum_bytes)
+
+
+def _empty_transaction(like: Event, checksum_bytes: int) -> list[Event]:
+    """Return the events that replace those of a transaction, so that the replica still records its GTID."""
+    return [control_event(like, sql, checksum_bytes) for sql in ("BEGIN", "COMMIT")]
 
 
 def _as_statements(event: Event, table: _Mapped, omitted: set[int], checksum_bytes: int) -> Iterator[Event]:

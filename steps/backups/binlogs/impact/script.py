@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from array import array
+from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Mapping, Set
 from dataclasses import dataclass, field
@@ -141,6 +142,8 @@ class Script:
         lacking: Tables that must be added to the plan's `only` for a correct result.
         operator_accounts: The operator's and the Routers' accounts that the backup records.
         left_out: Transactions that are not sent, because all their changes are to tables outside the plan's `only`.
+        emptied: For each piece, the ascending indexes of the transactions that are sent without any of their events.
+            They are arrays, because an application that uses XA can have millions.
     """
 
     rules: dict[Name, list[tuple[Position, RowRule]]] = field(default_factory=dict)
@@ -156,6 +159,7 @@ class Script:
     stored_values: StoredValues = field(default_factory=StoredValues)
     setting_uses: list[SettingUse] = field(default_factory=list)
     left_out: GtidSet = field(default_factory=GtidSet)
+    emptied: dict[int, array[int]] = field(default_factory=dict)
 
     @property
     def conflicting(self) -> GtidSet:
@@ -175,6 +179,15 @@ class Script:
         changes = self.rules.get(table)
         if rule != (changes[-1][1] if changes else UNCHANGED):
             self.rules.setdefault(table, []).append((position, rule))
+
+    def set_emptied(self, start: Position) -> None:
+        """Replace a transaction with an empty one. Positions must be added in ascending order."""
+        self.emptied.setdefault(start.piece, array("Q")).append(start.transaction)
+
+    def is_emptied(self, start: Position) -> bool:
+        indexes = self.emptied.get(start.piece, ())
+        at = bisect_left(indexes, start.transaction)
+        return at < len(indexes) and indexes[at] == start.transaction
 
     def edit(self, position: Position, edit: Rewrite | set[int]) -> None:
         self.edits.setdefault(position._replace(event=0), {})[position.event] = edit

@@ -25,7 +25,7 @@ HEADER = struct.Struct("<IBIIIH")
 """The common event header: Unix time, type, server ID, length, position of the next event, and flags."""
 QUERY, STOP, ROTATE, FORMAT_DESCRIPTION, HEARTBEAT = 2, 3, 4, 15, 27
 GTID, PREVIOUS_GTIDS, PAYLOAD, HEARTBEAT_V2, TAGGED_GTID = 33, 35, 40, 41, 42
-XID, VIEW_CHANGE = 16, 37
+XID, VIEW_CHANGE, XA_PREPARE = 16, 37, 38
 CHECKSUM_BYTES = 4
 CHUNK_BYTES = 1 << 20
 

@@ -13,6 +13,7 @@ from types import SimpleNamespace
 import pytest
 
 from steps.backups.binlogs.impact.partial import narrowed
+from steps.backups.binlogs.summaries import Summary
 from steps.backups.catalog.leases import active_leases
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.dump_format import ddl_writer
@@ -258,6 +259,35 @@ def test_resumed_replay_of_some_tables_keeps_xa_and_shared_transactions(shop, co
     assert sql(copy, "TABLE app.orders") == sql(shop.primary, "TABLE app.orders")
     assert plan.gtids - GtidSet.parse(sql(copy, "SELECT @@gtid_executed")[0][0]) == emptied
     assert sql(copy, "XA RECOVER") == []
+
+
+def xa(change, *ending):
+    return "XA START 'x'", change, "XA END 'x'", *ending
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("sends_empty", [False, True], ids=["left out", "sent empty"])
+def test_xa_transactions_of_other_tables_do_not_stop_the_replay(shop, copy, monkeypatch, sends_empty):
+    if sends_empty:
+        monkeypatch.setattr(Summary, "worth_leaving_out", lambda *_: GtidSet())
+    prepare, commit = "XA PREPARE 'x'", "XA COMMIT 'x'"
+    others = shop.commit(*xa("INSERT INTO app.audit VALUES (7)", prepare, "XA ROLLBACK 'x'"))
+    others |= shop.commit(*xa("INSERT INTO app.audit VALUES (8)", "XA COMMIT 'x' ONE PHASE"))
+    shop.commit(*xa("UPDATE app.orders SET note = 'x' WHERE id = 1", prepare, commit))
+    compressed = "SET binlog_transaction_compression = ON"
+    interrupted = shop.commit(compressed, *xa("INSERT INTO app.audit VALUES (9)", prepare, commit))
+    shop.commit(*xa("UPDATE app.orders SET note = 'y' WHERE id = 2", prepare, commit))
+    # The first replay ends between a prepare and its commit. The second one reuses the summary of its analysis.
+    first = prepared(shop, copy, "app.orders", until_gtid=list(interrupted)[0])
+    _, plan, _, _ = planned(shop, "app.orders")
+    plan.summaries.update(first.plan.summaries)
+
+    assert ScratchRecovery(plan.archive, plan.backup, first.scratch).replay(plan).verdict == "complete"
+
+    assert sql(copy, "SELECT note FROM app.orders") == [("x",), ("y",)]
+    assert sql(copy, "XA RECOVER") == []
+    not_executed = plan.gtids - GtidSet.parse(sql(copy, "SELECT @@gtid_executed")[0][0])
+    assert not_executed == (GtidSet() if sends_empty else others | interrupted)
 
 
 def test_approval_for_a_physical_backup_covers_the_patterns():
