@@ -180,6 +180,7 @@ def test_mode_with_a_lifetime_is_reverted_by_undo_or_reap(kube: Kube) -> None:
 
 @pytest.mark.variation
 def test_interrupted_switch_is_undone(kube: Kube) -> None:
+    previous = primaries(kube)
     change("multi-primary")
     record = mode_record(kube)
     assert record is not None
@@ -188,7 +189,7 @@ def test_interrupted_switch_is_undone(kube: Kube) -> None:
     patch = {"metadata": {"annotations": {multi_primary.ANNOTATION: json.dumps(values)}}}
     kube.patch("innodbclusters", "demo", patch)
     undo("run-1")
-    assert primaries(kube) == "demo-0" and mode_record(kube) is None
+    assert primaries(kube) == previous and mode_record(kube) is None
 
 
 def fail_switch_to_multi(monkeypatch, error):
