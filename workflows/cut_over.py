@@ -30,7 +30,7 @@ def build() -> WorkflowTemplate:
     ) as template:
         preflight = container(cut_over_preflight, size=MOVING)
         switch = container(cut_over, size=MOVING, s3=True, s3_needed=False, optional_reports=True)
-        approval = approval_of("Stop the source's writes and open the cluster, as the output `summary` describes?")
+        approval = approval_of("Stop the source's writes and open the cluster, as described below?")
         with Steps(name="switch"):
             proceeds = call_preflight(cut_over_preflight, preflight, approval)
             values = {name: output_of(cut_over_preflight, name) for name in _FROM_PREFLIGHT}

@@ -26,7 +26,7 @@ def build() -> WorkflowTemplate:
     ) as template:
         preflight = container(demote_preflight, s3=True)
         change = container(demote_cluster, s3=True)
-        approval = approval_of("Change whether this cluster takes writes, as the output `summary` describes?")
+        approval = approval_of("Change whether this cluster takes writes, as described below?")
         with Steps(name="demote"):
             call(demote_cluster, change, when=call_preflight(demote_preflight, preflight, approval))
     return template

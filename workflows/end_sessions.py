@@ -29,7 +29,7 @@ def build() -> WorkflowTemplate:
     ) as template:
         preflight = container(sessions_preflight)
         apply = container(end_sessions)
-        approval = approval_of("End the sessions, as the output `plan` describes?")
+        approval = approval_of("End the sessions, as described below?")
         with Steps(name="end"):
             proceeds = call_preflight(sessions_preflight, preflight, approval)
             call(end_sessions, apply, when=proceeds)

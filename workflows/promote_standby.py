@@ -28,7 +28,7 @@ def build() -> WorkflowTemplate:
     ) as template:
         preflight = container(promote_preflight, s3=True, backup_key=True, size=READING)
         change = container(promote_standby, s3=True, backup_key=True, size=MOVING)
-        approval = approval_of("Open this standby for writes, with the losses that the output `summary` lists?")
+        approval = approval_of("Open this standby for writes, with the losses listed below?")
         with Steps(name="promote"):
             call(promote_standby, change, when=call_preflight(promote_preflight, preflight, approval))
     return template

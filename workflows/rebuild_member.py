@@ -35,7 +35,7 @@ def build() -> WorkflowTemplate:
     ) as template:
         preflight = container(rebuild_preflight, timeout="10m", size=READING)
         rebuild = container(rebuild_member, size=READING)
-        approval = approval_of("Delete this member's volume, as the output `plan` describes?")
+        approval = approval_of("Delete this member's volume, as described below?")
         with Steps(name="rebuild"):
             proceeds = call_preflight(rebuild_preflight, preflight, approval)
             values = {name: output_of(rebuild_preflight, name) for name in PLANNED}

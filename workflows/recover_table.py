@@ -36,7 +36,7 @@ def build() -> WorkflowTemplate:
         preflight = container(recover_preflight, s3=True, backup_key=True, size=READING)
         recover = container(recover_table, s3=True, backup_key=True, size=MOVING)
         remove = container(recover_remove, timeout="30m", s3=True, backup_key=True, size=READING)
-        approval = approval_of("Recover the tables, as the output `plan` describes?")
+        approval = approval_of("Recover the tables, as described below?")
         with Steps(name="afterwards"):
             call(recover_remove, remove)
         with Steps(name="recover"):

@@ -35,7 +35,7 @@ def build() -> WorkflowTemplate:
     ) as template:
         preflight = container(repair_preflight, timeout="10m", size=READING, s3=True, s3_needed=False)
         repair = container(repair_cluster, size=READING, s3=True, s3_needed=False)
-        approval = approval_of("Repair the cluster, as the output `plan` describes?")
+        approval = approval_of("Repair the cluster, as described below?")
         with Steps(name="repair"):
             proceeds = call_preflight(repair_preflight, preflight, approval)
             call(repair_cluster, repair, when=proceeds, values={PLANNED: output_of(repair_preflight, PLANNED)})

@@ -38,7 +38,7 @@ def build() -> WorkflowTemplate:
             )
             for step in (undo_preflight, undo_transaction)
         )
-        approval = approval_of("Change the rows, as the output `summary` and the report describe?")
+        approval = approval_of("Change the rows, as described below and in the report?")
         with Steps(name="undo"):
             proceeds = call_preflight(undo_preflight, preflight, approval)
             call(undo_transaction, apply, when=proceeds)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
@@ -177,7 +178,7 @@ def bind(template: Object, arguments: Object, variables: Mapping[str, Any], look
     supplied = {item["name"]: item for item in arguments.get("parameters") or []}
     parameters = []
     for item in declared.get("parameters") or []:
-        declaration = {key: item[key] for key in ("name", "default", "enum", "description") if key in item}
+        declaration = _declaration(item, variables)
         if item["name"] in supplied:
             value = supplied[item["name"]]["value"]
         elif lookup and (selector := (item.get("valueFrom") or {}).get("configMapKeyRef")):
@@ -203,6 +204,16 @@ def bind(template: Object, arguments: Object, variables: Mapping[str, Any], look
     if artifacts:
         inputs["artifacts"] = artifacts
     return inputs
+
+
+def _declaration(parameter: Object, variables: Mapping[str, Any]) -> Object:
+    """Return the fields of an input parameter that its node shows."""
+    declaration = {key: parameter[key] for key in ("name", "default", "enum", "description") if key in parameter}
+    if "description" in declaration:
+        # Argo substitutes the whole template, and leaves the tags that it cannot resolve (`SubstituteParams`).
+        with suppress(UnresolvedError):
+            declaration["description"] = substitute(declaration["description"], variables)
+    return declaration
 
 
 def retry_variables(attempts: list[Object]) -> Variables:
