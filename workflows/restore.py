@@ -76,9 +76,11 @@ def build() -> WorkflowTemplate:
         parameters=[*form, *(parameters[name] for name in LAST)],
     ) as template:
         create, restore_container = creation_template({})
+        with Steps(name="restore-into-existing") as existing:
+            call(restore, restore_container, values={**_GROW_TO, "chosen": ""})
         with Steps(name="restore"):
-            Step(name="create-and-restore", template=create.name, when=CREATE)
-            call(restore, restore_container, when=EXISTING, values={**_GROW_TO, "chosen": ""})
+            Step(name="into-new-cluster", template=create.name, when=CREATE)
+            Step(name="into-existing-cluster", template=existing.name, when=EXISTING)
     return template
 
 

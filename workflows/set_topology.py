@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import Parameter, Step, Steps, Suspend, WorkflowTemplate
 
+from steps.clients.kube.workflows import MAY_ONLY_PLAN
 from steps.runbooks.set_topology.rollback import topology_undo
 from steps.runbooks.set_topology.runbook import RUNBOOK
 from steps.runbooks.set_topology.step import set_topology
@@ -24,6 +25,8 @@ switch-primary and drills are refused. Set a `lifetime`, after which the cluster
 stopped. `dry-run` shows the findings.
 """
 
+_SWITCH = f"{MAY_ONLY_PLAN}set-topology"
+_SWITCHED = f"steps.{_SWITCH}.outputs.parameters"
 MUTEX = str(RUNBOOK.lock.work).format(cluster="{{workflow.parameters.cluster}}")
 
 
@@ -51,11 +54,11 @@ def build() -> WorkflowTemplate:
         with Steps(name="afterwards"):
             call(topology_undo, undo)
         with Steps(name="topology"):
-            call(set_topology, switch)
+            call(set_topology, switch, name=_SWITCH)
             Step(
                 name="lifetime",
                 template=wait.name,
-                arguments=[Parameter(name="lifetime", value="{{steps.set-topology.outputs.parameters.wait}}")],
-                when="{{steps.set-topology.outputs.parameters.goes-back}} == true",
+                arguments=[Parameter(name="lifetime", value=f"{{{{{_SWITCHED}.wait}}}}")],
+                when=f"{{{{{_SWITCHED}.goes-back}}}} == true",
             )
     return template

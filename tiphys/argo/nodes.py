@@ -62,16 +62,14 @@ def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
     shown = [node for node in shown if node.get("templateName") != "record-metrics"]
     order = positions(nodes)
     shown.sort(key=lambda node: (node.get("startedAt") or "9", order[node["id"]]))
+    lock_levels = _lock_levels(workflow)
     steps: list[Row] = []
 
     def add(parents: set[str], depth: int) -> None:
         for node in shown:
             if (node.get("boundaryID") or "") in parents and node["id"] not in parents:
                 # A template that only takes a lock has a row only until its step starts.
-                name, template = node.get("displayName"), str(node.get("templateName"))
-                is_lock = template == "wait-for-repairs" or re.search(
-                    f"-{re.escape(str(name))}(-run|-slot|-lock)+$", template
-                )
+                is_lock = node.get("templateName") in lock_levels
                 is_hidden = is_lock and bool(node.get("children") or node.get("phase") == "Succeeded")
                 if not is_hidden:
                     steps.append(_row(workflow, nodes, node, depth, now))
@@ -80,6 +78,13 @@ def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
 
     add({""}, 0)
     return steps
+
+
+def _lock_levels(workflow: Object) -> set[str]:
+    """Return the names of the run's templates that only wait for a lock. Their nodes' names depend on the release."""
+    spec = (workflow.get("status") or {}).get("storedWorkflowTemplateSpec") or workflow.get("spec") or {}
+    locking = [each["name"] for each in spec.get("templates") or [] if each.get("synchronization") and "steps" in each]
+    return {"wait-for-repairs", *(name for name in locking if name.endswith(("-run", "-slot", "-lock")))}
 
 
 def working_steps(workflow: Object, steps: list[Row]) -> list[Row]:
@@ -200,9 +205,11 @@ def waits_for(workflow: Object) -> str:
 
 
 def step_name(workflow: Object, node: Object) -> str:
-    """Return a node's display name, without the workflow name prefix or the "(0)" of a first attempt."""
+    """Return a node's display name, without its prefixes or the "(0)" of a first attempt."""
     name = str(node.get("displayName") or node.get("name") or node["id"])
-    return name.removeprefix(f"{workflow['metadata']['name']}.").removesuffix("(0)")
+    return (
+        name.removeprefix(f"{workflow['metadata']['name']}.").removeprefix(workflows.MAY_ONLY_PLAN).removesuffix("(0)")
+    )
 
 
 def seconds_of(workflow: Object, now: datetime | None = None) -> float | None:

@@ -3,12 +3,14 @@
 Argo serves only the head of a lock's queue, and a request for several locks joins all of their queues
 (`prepAcquire` and `checkAcquire` in workflow/sync). Every request is therefore for one lock, in a fixed order: the
 run's mutex, a slot of `max-concurrent-runs`, the mutex of the work. None of them is held during an approval.
+
+A template has one lock, so each further lock needs a Steps template around it, which is called a level here.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Set
 
 from hera.workflows import models
 from hera.workflows.models import Synchronization, Template, WorkflowSpec, WorkflowStep
@@ -20,8 +22,11 @@ from steps.core.runbook import BACKUP, REPAIR, Declaration
 from steps.orchestration.rollback.step import roll_back_run
 from workflows.building.approval import APPROVAL
 from workflows.building.containers import add_variables, has_target
+from workflows.building.step_names import rename_step
 
 GATE = "wait-for-repairs"
+_LEVEL_NAMES = {"run": "queue", "slot": "wait-for-slot", "lock": "wait-for-changes"}
+"""The names of the levels' nodes, by the suffix of their templates' names."""
 _OWN_SLOTS = "tiphys-slots"
 
 
@@ -65,6 +70,7 @@ def add_locks(runbook: Declaration, spec: WorkflowSpec) -> None:
     if runbook.lock.work:
         locks["lock"] = mutex(runbook, parameters, runbook.lock.work)
     templates = {str(each.name): each for each in spec.templates or []}
+    own = set(templates)
     entry = templates.get(str(spec.entrypoint))
     if entry:
         _mark_queued_steps(runbook, _reached(templates, entry))
@@ -91,7 +97,54 @@ def add_locks(runbook: Declaration, spec: WorkflowSpec) -> None:
             templates[str(entry.name)] = entry
         _lock_work(templates, entry, locks)
         _wait_for_repairs(templates, entry, locks)
+    _simplify_levels(spec, templates, own)
     spec.templates = list(templates.values())
+
+
+def _simplify_levels(spec: WorkflowSpec, templates: dict[str, Template], own: Set[str]) -> None:
+    """Remove the levels that are not needed, and name the others. `own` has the templates that are not levels."""
+    levels = {name for name, each in templates.items() if name not in own and each.synchronization}
+    hooks = [hook.template for hook in (spec.hooks or {}).values()]
+    # Argo starts these templates without a step, and therefore outside of any level.
+    started_by_argo = {spec.entrypoint, spec.on_exit, *hooks}
+    for name in sorted(own - started_by_argo):
+        _take_over_lock(templates, templates[name], levels)
+    for parent in templates.values():
+        _name_levels(parent, levels)
+
+
+def _take_over_lock(templates: dict[str, Template], work: Template, levels: Set[str]) -> None:
+    """Put the innermost lock on the template that does the work, and remove the levels that held it.
+
+    Argo gives a template's lock to its Retry node, so the lock is held from the first attempt until the last one has
+    ended (`executeTemplate` in workflow/controller/operator.go).
+    """
+    # Argo would count the wait against a timeout, and a template cannot have a second lock.
+    if work.timeout or work.synchronization or work.suspend:
+        return
+    callers = [each for each in templates.values() if any(call.template == work.name for call in _calls(each))]
+    only_wrap = all(each.name in levels and len(_calls(each)) == 1 for each in callers)
+    # Another caller may already hold the lock, and would then wait for itself.
+    if not callers or not only_wrap or any(each.synchronization != callers[0].synchronization for each in callers):
+        return
+    work.synchronization = callers[0].synchronization
+    removed = {str(each.name) for each in callers}
+    for name in removed:
+        del templates[name]
+    for parent in templates.values():
+        for call in _calls(parent):
+            if call.template in removed:
+                call.template = work.name
+
+
+def _name_levels(parent: Template, levels: Set[str]) -> None:
+    """Name the steps that call a level after their wait. The innermost step keeps the name of the work."""
+    steps = [step for group in parent.steps or [] for step in group.root]
+    waiting = [step for step in steps if step.template in levels and step.name != GATE]
+    for step in waiting:
+        name = _LEVEL_NAMES[str(step.template).rpartition("-")[2]]
+        # The steps of one template need different names.
+        rename_step(parent, step, name if step is waiting[0] else f"{name}-before-{step.name}")
 
 
 def _mark_queued_steps(runbook: Declaration, reached: Sequence[Template]) -> None:
@@ -131,10 +184,10 @@ def _wait_for_repairs(templates: dict[str, Template], root: Template, locks: Map
     if len(locks) < 2 or not root.steps:
         return
     templates[GATE] = Template(name=GATE, suspend=models.SuspendTemplate(duration="0"))
-    gate = WorkflowStep(name=GATE, template=GATE)
-    wrapper = _wrap(root, gate, "lock", locks["lock"])
-    templates[str(wrapper.name)] = wrapper
-    root.steps.insert(0, models.ParallelSteps(root=[gate]))
+    level = f"{GATE}-lock"
+    passed = models.ParallelSteps(root=[WorkflowStep(name="no-repair-running", template=GATE)])
+    templates[level] = Template(name=level, steps=[passed], synchronization=locks["lock"])
+    root.steps.insert(0, models.ParallelSteps(root=[WorkflowStep(name=GATE, template=level)]))
 
 
 _Call = WorkflowStep | models.DAGTask
@@ -190,10 +243,7 @@ def _beside_approvals(templates: Mapping[str, Template], entry: Template) -> lis
 
 
 def _wrap(parent: Template, call: _Call, kind: str, lock: Synchronization) -> Template:
-    """Redirect a step to a new template that runs it under a lock, and return that template.
-
-    The lock is not put on the step's own template, because Argo would count the wait against its timeout.
-    """
+    """Redirect a step to a new template that runs it under a lock, and return that template."""
     parameters = [each.name for each in (call.arguments and call.arguments.parameters) or []]
     artifacts = [each.name for each in (call.arguments and call.arguments.artifacts) or []]
     inner = WorkflowStep(name=call.name, template=call.template, arguments=_arguments("inputs", parameters, artifacts))

@@ -64,7 +64,9 @@ def _override_defaults(spec: WorkflowSpec) -> None:
     spec.active_deadline_seconds = spec.active_deadline_seconds or NO_DEADLINE_SECONDS
     # Disable artifact garbage collection, because reports are artifacts and must outlive their run.
     spec.artifact_gc = spec.artifact_gc or WorkflowLevelArtifactGC(strategy="Never")
+    pauses = {each.name for each in spec.templates or [] if each.suspend and not each.outputs}
     for template in spec.templates or []:
+        called = {step.template for group in template.steps or [] for step in group.root}
         if template.container:
             template.retry_strategy = _complete(_retrying_unstarted(template.retry_strategy))
             template.timeout = template.timeout or NO_TIMEOUT
@@ -72,6 +74,8 @@ def _override_defaults(spec: WorkflowSpec) -> None:
             template.automount_service_account_token = True
         elif template.name == spec.on_exit:
             _protect_exit_handler(template)
+        elif called and called <= pauses:
+            continue  # Repeating a pause does no harm, and a strategy would add a node to the graph.
         elif template.steps or template.dag:
             # Override any inherited retry strategy. It would repeat all of the steps, even one that injects a fault.
             template.retry_strategy = _complete(template.retry_strategy)

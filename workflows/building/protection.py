@@ -1,7 +1,7 @@
 """Makes a runbook wait for approval before it changes a protected cluster.
 
 The steps check the label themselves (:mod:`steps.cluster.model.policy.protection`), so other clusters need no
-additional pod. If the first step asks for approval, the template shows the form and then calls itself again. The time
+additional pod. If the first step asks for approval, the template shows the form and then repeats its steps. The time
 of the answer is a global output, which all later steps read. A runbook that has its own approval keeps it as the only
 one.
 """
@@ -23,6 +23,7 @@ from hera.workflows.models import (
     WorkflowStep,
 )
 
+from steps.clients.kube.workflows import MAY_ONLY_PLAN
 from steps.cluster.model.policy import answered_run, approved_plan
 from steps.cluster.model.policy.protection import APPROVED_AT, ASKS, CAN_ASK, RUN_SECONDS
 from steps.core.outputs import OUTPUTS
@@ -30,6 +31,7 @@ from steps.core.runbook import Declaration
 from steps.drills.approval import drill_approval
 from workflows.building.approval import APPROVAL, approval_of
 from workflows.building.containers import add_variables, has_target, internal_output, internal_value
+from workflows.building.step_names import rename_step
 
 _APPROVED_AT, _CAN_ASK = "approved-at", "can-ask"
 _ENVIRONMENT = {
@@ -153,7 +155,7 @@ def _ask_first(templates: Templates, template: Template) -> None:
 
 
 def _ask_after(templates: Templates, template: Template, index: int) -> None:
-    """If the step at `index` asks for approval, show the form and repeat `template` instead of continuing."""
+    """If the step at `index` asks for approval, show the form and repeat the steps instead of continuing."""
     assert template.steps
     if (again := f"{template.name}-approved") in templates:
         return
@@ -164,12 +166,17 @@ def _ask_after(templates: Templates, template: Template, index: int) -> None:
     for later in (each for group in template.steps[index + 1 :] for each in group.root):
         later.when = f"{asks} != true" + (f" && ({later.when})" if later.when else "")
     names = _input_names(template)
-    if len(template.steps) > 1:
+    if len(template.steps) > 1 or len(template.steps[0].root) > 1:
         asks = _group_steps(templates, template, asks)
+    [work] = template.steps[0].root
     approve = WorkflowStep(name=APPROVAL, template=again, arguments=_passed(names, "inputs"), when=f"{asks} == true")
     template.steps.append(ParallelSteps(root=[approve]))
-    repeat = WorkflowStep(name="approved", template=template.name, arguments=_passed(names, "inputs"))
-    templates[again] = _steps(again, names, WorkflowStep(name="request", template=APPROVAL), repeat)
+    request = WorkflowStep(name="request", template=APPROVAL)
+    # The repeated work asks again if `argo retry` starts it after the approval has expired.
+    renew = approve.model_copy(update={"name": "renew-approval"}, deep=True)
+    templates[again] = _steps(again, names, request, work.model_copy(deep=True), renew)
+    # On a protected cluster, this node is green although nothing has changed yet.
+    rename_step(template, work, f"{MAY_ONLY_PLAN}{work.name}")
 
 
 def _group_steps(templates: Templates, template: Template, asks: str) -> str:
@@ -180,7 +187,7 @@ def _group_steps(templates: Templates, template: Template, asks: str) -> str:
     group = template.model_copy(update={"name": f"{template.name}-steps"}, deep=True)
     _add_output(group, Parameter(name=ASKS, value_from=ValueFrom(parameter=asks)))
     templates[str(group.name)] = group
-    call = WorkflowStep(name=template.name, template=group.name, arguments=_passed(_input_names(template), "inputs"))
+    call = WorkflowStep(name="apply", template=group.name, arguments=_passed(_input_names(template), "inputs"))
     template.steps = [ParallelSteps(root=[call])]
     outputs = f"steps.{call.name}.outputs"
     for parameter in (template.outputs and template.outputs.parameters) or []:

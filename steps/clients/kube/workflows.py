@@ -21,6 +21,9 @@ OVER = ("Succeeded", "Failed", "Error")
 FAILED = ("Failed", "Error")
 """Phases of a failed workflow, including one in which only the exit handler failed."""
 
+MAY_ONLY_PLAN = "plan-or-"
+"""Prefix of the name of a step that makes its change, or ends after its plan if the cluster needs an approval."""
+
 NOT_COMPLETED = "workflows.argoproj.io/completed!=true"
 """Label selector that also matches the runs that Argo's controller has not seen yet."""
 

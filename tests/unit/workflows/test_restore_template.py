@@ -48,8 +48,8 @@ def steps_of(template: str) -> dict[str, dict[str, Any]]:
 
 def test_cluster_is_deployed_only_with_create_and_without_dry_run() -> None:
     assert [(name, step["when"]) for name, step in steps_of("restore").items()] == [
-        ("create-and-restore", "{{workflow.parameters.create}} == true"),
-        ("restore", "{{workflow.parameters.create}} != true"),
+        ("into-new-cluster", "{{workflow.parameters.create}} == true"),
+        ("into-existing-cluster", "{{workflow.parameters.create}} != true"),
     ]
     goes_on = "{{steps.find-backup.outputs.parameters.goes-on}} == true"
     allowed = "{{steps.find-backup.outputs.parameters.asks-approval}} != true"

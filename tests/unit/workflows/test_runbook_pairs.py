@@ -142,11 +142,16 @@ def test_manifests_behave_as_the_declarations_predict(first: str) -> None:
 
 
 def test_main_step_keeps_its_locks_if_it_has_a_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
-    def with_locks(manifest: dict[str, Any]) -> list[str]:
-        return [each["name"] for each in manifest["spec"]["templates"] if "synchronization" in each]
+    def locks(manifest: dict[str, Any], name: str = "rolling-restart-gate") -> list[dict[str, Any]]:
+        """Return the locks in the order in which a run with an approval requests them."""
+        [template] = [each for each in manifest["spec"]["templates"] if each["name"] == name]
+        assert not ("synchronization" in template and template.get("timeout") == "1h")
+        steps = [step for group in template.get("steps", []) for step in group if step["template"] != name]
+        own = [template["synchronization"]] if "synchronization" in template else []
+        return own + [lock for step in steps for lock in locks(manifest, step["template"])]
 
     monkeypatch.setattr(rolling_restart, "container", partial(rolling_restart.container, timeout="1h"))
-    assert with_locks(rolling_restart.build().to_dict()) == with_locks(MANIFESTS["rolling-restart"])
+    assert locks(rolling_restart.build().to_dict()) == locks(MANIFESTS["rolling-restart"])
 
 
 def test_safety_rules_hold_for_every_pair() -> None:

@@ -37,6 +37,8 @@ def test_a_template_inherits_no_retry_and_no_deadline(name):
         if template["name"] == spec.get("onExit"):
             # On Argo 4.1.2, Stop marks the exit handler's steps as failed if the handler has any `retryStrategy`.
             assert "retryStrategy" not in template
+        elif template["name"] == "wait-for-repairs-lock":
+            assert [step["template"] for (step,) in template["steps"]] == ["wait-for-repairs"]  # It starts no pod.
         elif "suspend" not in template:
             strategy = template["retryStrategy"]
             assert strategy["retryPolicy"] and strategy["backoff"]["maxDuration"]
