@@ -25,6 +25,10 @@ _IS_PHYSICAL = "{{=lower(trim(workflow.parameters.method)) == 'physical'}}"
 
 
 def build() -> WorkflowTemplate:
+    """Return the `backup` template, whose entrypoint is the container `backup`.
+
+    The frame puts the cluster's mutex on the run and a slot on that container. It sends a notification after a failure.
+    """
     with runbook(
         "backup",
         title="Backup",
@@ -35,6 +39,7 @@ def build() -> WorkflowTemplate:
     ) as template:
         container(backup, s3=True, backup_key=True, size=MOVING)
         release = container(release_donor, timeout="5m")
+
         with Steps(name="afterwards"):
             call(release_donor, release, when=f"{AFTER_FAILURE} && {_IS_PHYSICAL}")
     return template

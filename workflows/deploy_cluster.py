@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from hera.workflows import WorkflowTemplate
+from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.deploy_cluster.step import deploy_cluster
-from workflows.building.containers import container
+from workflows.building.containers import call, container
 from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
@@ -25,12 +25,21 @@ Such a cluster gets the version, spec and labels of its newest backup. If it has
 
 
 def build() -> WorkflowTemplate:
+    """Return the `deploy-cluster` template.
+
+    The frame adds `queue`, `wait-for-repairs` and `wait-for-slot` before the step. On a protected cluster, the step
+    only plans, and the frame adds `approval`, which repeats it. It sends a notification after a failure.
+    """
     with runbook(
         "deploy-cluster",
         title="Deploy cluster",
         summary="Creates a cluster, or changes an existing one.",
         description=DESCRIPTION,
         parameters=workflow_parameters([deploy_cluster]),
+        entrypoint="deploy-cluster-gate",
     ) as template:
-        container(deploy_cluster, s3=True, s3_needed=False, backup_key=True)
+        deploy = container(deploy_cluster, s3=True, s3_needed=False, backup_key=True)
+
+        with Steps(name="deploy-cluster-gate"):
+            call(deploy_cluster, deploy)
     return template

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
-from hera.workflows import WorkflowTemplate
+from hera.workflows import Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import Affinity, NodeAffinity, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 
+from steps.drills.report.step import drill_report
 from steps.runbooks.node_drain_drill.step import drain_measure, drain_preflight
-from workflows.building.drills import drill_template
+from workflows.building import drills
+from workflows.building.approval import approval_of
+from workflows.building.containers import call, container, output_of
+from workflows.building.pack import runbook
+from workflows.building.rollback import HANDLER
 
 DESCRIPTION = """\
 Drains the node of a cluster member like `kubectl drain`, and measures the effect on clients. It cordons the node,
@@ -19,22 +24,45 @@ it is labelled `tiphys.dev/environment: production`, the drill needs manual appr
 stays cordoned.
 """
 
+_NODE = "{{inputs.parameters.node}}"
+
 
 def build() -> WorkflowTemplate:
-    """Return the `node-drain-drill` template. The pod that measures downtime never runs on the drained node."""
-    return drill_template(
+    """Return the `node-drain-drill` template. The pod that measures downtime never runs on the drained node.
+
+    The frame adds `queue` and `wait-for-repairs` before the preflight and again before the drill, which also gets
+    `wait-for-slot`. It sends a notification after a failure.
+    """
+    with runbook(
         "node-drain-drill",
-        drain_preflight,
-        drain_measure,
         title="Node drain drill",
         summary="Drains a node and measures how long writes stop.",
         description=DESCRIPTION,
-        question="Approve draining this node?",
-        found=["node"],
-        affinity=_avoid_node("{{inputs.parameters.node}}"),
+        parameters=drills.drill_parameters(drain_preflight, drain_measure),
+        on_exit=HANDLER,
+    ) as template:
         # Pass the optional S3 settings, so that the preflight can report the age of the newest backup.
-        preflight_options={"s3": True, "s3_needed": False},
-    )
+        preflight = container(drain_preflight, timeout="5m", s3=True, s3_needed=False)
+        approval = approval_of("Approve draining this node?")
+        measure = drills.measuring_container(drain_measure)
+        measure.affinity = _avoid_node(_NODE)
+        report = drills.report_container()
+        undo = drills.undo_on_exit()
+
+        with Steps(name="node-drain-drill"):
+            call(drain_preflight, preflight)
+            Step(
+                name="approval", template=approval.name, when=f"{output_of(drain_preflight, 'needs-approval')} == true"
+            )
+            node = Parameter(name="node", value=output_of(drain_preflight, "node"))
+            Step(name="drill", template="drill", arguments=[node], when=f"{output_of(drain_preflight, 'go')} == true")
+
+        with Steps(name="drill", inputs=[Parameter(name="node")]) as drill:
+            call(drain_measure, measure, values={"node": _NODE})
+            with drill.parallel():
+                call(drill_report, report, artifacts=drills.measurement_of(drain_measure))
+                drills.release_lock(undo)
+    return template
 
 
 def _avoid_node(node: str) -> Affinity:

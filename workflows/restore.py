@@ -55,6 +55,9 @@ def build() -> WorkflowTemplate:
     """Return the `restore` template.
 
     If `create` is set, a run deploys a cluster with the backup's version and settings before it restores the data.
+
+    The frame adds `queue` and the wait for other changes to both branches. On a protected cluster, a branch ends after
+    its first step, and the frame adds `approval`, which repeats it. It sends a notification after a failure.
     """
     parameters = restore_parameters()
     form = grouped(
@@ -76,11 +79,13 @@ def build() -> WorkflowTemplate:
         parameters=[*form, *(parameters[name] for name in LAST)],
     ) as template:
         create, restore_container = creation_template({})
-        with Steps(name="restore-into-existing") as existing:
-            call(restore, restore_container, values={**_GROW_TO, "chosen": ""})
+
         with Steps(name="restore"):
             Step(name="into-new-cluster", template=create.name, when=CREATE)
-            Step(name="into-existing-cluster", template=existing.name, when=EXISTING)
+            Step(name="into-existing-cluster", template="restore-into-existing", when=EXISTING)
+
+        with Steps(name="restore-into-existing"):
+            call(restore, restore_container, values={**_GROW_TO, "chosen": ""})
     return template
 
 
@@ -104,17 +109,20 @@ def creation_template(fixed: dict[str, str]) -> tuple[Steps, Container]:
     deploy_container = container(deploy_cluster)
     restore_container = container(restore, s3=True, backup_key=True, size=MOVING)
     restore_container.name = "restore-backup"
+
+    for_clone = {"backup": _found("found"), "start-with": _found("servers")}
+    for_copy = for_clone | {"version": _found("version"), "mycnf": _found("overrides")}
+    for_deploy = {name: _found(name) for name in ("version", "servers", "mycnf", "routers", "storage")}
+    for_restore = _GROW_TO | {"chosen": _found("found")}
+
     # find-backup has no condition here, because some Argo versions hang if a step reads a skipped step's output.
     with Steps(name="create-and-restore") as create:
         call(find_backup, find_container, values=fixed)
-        for_clone = {"backup": _found("found"), "start-with": _found("servers")}
         cloning = call(clone_backup, clone_container, when=CLONE, values=fixed | for_clone)
-        for_copy = {"backup": "found", "start-with": "servers", "version": "version", "mycnf": "overrides"}
-        values = {key: _found(name) for key, name in for_copy.items()}
-        copying = call(create_copy, copy_container, when=COPY, values=fixed | values)
-        from_backup = {name: _found(name) for name in ("version", "servers", "mycnf", "routers", "storage")}
-        deploying = call(deploy_cluster, deploy_container, when=PROCEEDS, values=fixed | from_backup)
-        call(restore, restore_container, values={**fixed, **_GROW_TO, "chosen": _found("found")})
+        copying = call(create_copy, copy_container, when=COPY, values=fixed | for_copy)
+        deploying = call(deploy_cluster, deploy_container, when=PROCEEDS, values=fixed | for_deploy)
+        call(restore, restore_container, values=fixed | for_restore)
+
     for step, creator in ((cloning, clone_container), (copying, copy_container), (deploying, deploy_container)):
         _pass_request(step, creator)
     for analyzing in (find_container, restore_container):

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from hera.workflows import WorkflowTemplate
+from hera.workflows import Steps, WorkflowTemplate
 
+from steps.orchestration.rollback.step import roll_back_run
+from steps.runbooks.scale_cluster.runbook import RUNBOOK
 from steps.runbooks.scale_cluster.step import scale_cluster
-from workflows.building.containers import container
+from workflows.building.containers import call, container
+from workflows.building.overrides import AFTER_FAILURE
 from workflows.building.pack import runbook, workflow_parameters
+from workflows.building.rollback import HANDLER
 
 DESCRIPTION = """\
 Changes the number of servers and Routers of a cluster, one server at a time. If the primary is to be removed, another
@@ -20,12 +24,26 @@ active. `dry-run` only shows the plan.
 
 
 def build() -> WorkflowTemplate:
+    """Return the `scale-cluster` template.
+
+    The frame adds `queue`, `wait-for-repairs` and `wait-for-slot` before the step. On a protected cluster, the step
+    only plans, and the frame adds `approval`, which repeats it. It sends a notification after a failure.
+    """
     with runbook(
         "scale-cluster",
         title="Scale cluster",
         summary="Adds or removes servers and Routers, one at a time.",
         description=DESCRIPTION,
         parameters=workflow_parameters([scale_cluster]),
+        entrypoint="scale-cluster-gate",
+        on_exit=HANDLER,
     ) as template:
-        container(scale_cluster)
+        scale = container(scale_cluster)
+        undo = container(roll_back_run, timeout=f"{RUNBOOK.rollback_seconds // 60}m")
+
+        with Steps(name="scale-cluster-gate"):
+            call(scale_cluster, scale)
+
+        with Steps(name=HANDLER):
+            call(roll_back_run, undo, name="roll-back", when=AFTER_FAILURE, values={"keep-ledger": "true"})
     return template

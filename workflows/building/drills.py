@@ -1,4 +1,4 @@
-"""The structure shared by all drill templates: preflight, optional approval, measurement, report and undo.
+"""The parts that all drill templates share: parameters, measurement, report and undo.
 
 Each pod adds 8 to 10 s to a run, because Argo's controller reconciles a workflow 10 s after one of its pods ends
 (`DEFAULT_REQUEUE_TIME`). The templates therefore skip steps that have no work and use as few pods as possible.
@@ -11,6 +11,7 @@ from typing import Any
 
 from hera.workflows import Container, Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import Affinity, ContinueOn, EnvVar
+from hera.workflows.models import Parameter as ParameterModel
 
 from steps.core.declare import StepCommand
 from steps.drills.measurement import FILE as MEASUREMENT
@@ -30,6 +31,7 @@ from workflows.building.containers import (
 )
 from workflows.building.overrides import AFTER_FAILURE
 from workflows.building.pack import runbook, workflow_parameters
+from workflows.building.rollback import HANDLER
 from workflows.building.sizes import MEASURING, READING
 
 _SUCCEEDED_WITHOUT_UNDO = (
@@ -66,56 +68,77 @@ def drill_template(
         preflight_options: Extra arguments to `container` for the preflight step.
         options: Extra arguments to `runbook`.
     """
-    commands = [preflight, measure, drill_report, roll_back_run]
-    parameters = forms.grouped(workflow_parameters(commands), forms.DRILL)
     with runbook(
         name,
         title=title,
         summary=summary,
         description=description,
-        parameters=parameters,
-        on_exit="afterwards",
+        parameters=drill_parameters(preflight, measure),
+        on_exit=HANDLER,
         **options,
     ) as template:
         preflight_container = container(preflight, timeout="5m", **(preflight_options or {}))
-        # Do not retry if the pod is lost, because the fault may already have been injected.
-        # Pass the optional S3 settings, so that the step can save its measurement if the run is stopped.
-        measure_container = with_artifact_folder(
-            container(measure, retry_when=ONLY_TEMPORARY, s3=True, s3_needed=False, size=MEASURING)
-        )
+        measure_container = measuring_container(measure)
         measure_container.affinity = affinity
-        report = container(drill_report, timeout="15m", size=READING)
-        # `report` and `late_report` need the name of the artifact folder, because they output the report's S3 key.
-        late_report = container(drill_late_report, timeout="5m", s3=True, size=READING)
-        for each in (report, late_report):
-            with_artifact_folder(each)
-        undo = container(roll_back_run, timeout="5m")
+        report = report_container()
+        undo = undo_on_exit()
         approval = approval_of(question)
         with Steps(name="drill", inputs=[Parameter(name=each) for each in found] or None) as drill:
             call(measure, measure_container, values={each: f"{{{{inputs.parameters.{each}}}}}" for each in found})
-            measured = f"{{{{steps.{measure.name}.outputs.artifacts.{artifact_name(MEASUREMENT)}}}}}"
             with drill.parallel():
-                call(drill_report, report, artifacts={MEASUREMENT: measured})
-                # Release the cluster lock before the mutex, or else a queued repair would start and be refused.
-                # Keep the test rows, because the report step is verifying them at the same time.
-                release = call(roll_back_run, undo, name="release-lock", values={"keep-ledger": "true"})
-                release.continue_on = ContinueOn(failed=True, error=True)
-        with Steps(name="afterwards"):
-            # Continue if the undo step fails, as it does in a stopped run that has inherited a `retryStrategy`.
-            # Run the undo step before the report step, so that the measuring pod has time to save its results.
-            undo_step = call(roll_back_run, undo)
-            undo_step.continue_on = ContinueOn(failed=True, error=True)
-            # Run the fallback report step after every failure. It does nothing if the run already has a report.
-            # Detecting an existing report in the `when` condition would require reading `workflow.failures`.
-            # Reading `workflow.failures` is risky, because an evaluation error would make Argo skip the undo step.
-            call(drill_late_report, late_report, when=AFTER_FAILURE)
-            # If the drill succeeded but the undo step failed, repeat the undo step. If it fails again, the run fails.
-            call(roll_back_run, undo, name="drill-undo-again", when=_SUCCEEDED_WITHOUT_UNDO)
+                call(drill_report, report, artifacts=measurement_of(measure))
+                release_lock(undo)
         with Steps(name=name):
             proceeds = call_preflight(preflight, preflight_container, approval)
             arguments = [Parameter(name=each, value=output_of(preflight, each)) for each in found]
             Step(name="drill", template=drill.name, arguments=arguments or None, when=proceeds)
     return template
+
+
+def drill_parameters(preflight: StepCommand, measure: StepCommand) -> list[ParameterModel]:
+    return forms.grouped(workflow_parameters([preflight, measure, drill_report, roll_back_run]), forms.DRILL)
+
+
+def measuring_container(measure: StepCommand) -> Container:
+    """Add the template of the step that injects the fault."""
+    # Do not retry if the pod is lost, because the fault may already have been injected.
+    # Pass the optional S3 settings, so that the step can save its measurement if the run is stopped.
+    return with_artifact_folder(container(measure, retry_when=ONLY_TEMPORARY, s3=True, s3_needed=False, size=MEASURING))
+
+
+def report_container() -> Container:
+    """Add the template of `drill-report`. It needs the artifact folder, because it outputs the report's S3 key."""
+    return with_artifact_folder(container(drill_report, timeout="15m", size=READING))
+
+
+def measurement_of(measure: StepCommand) -> dict[str, str]:
+    """Return the input artifacts of `drill-report`."""
+    return {MEASUREMENT: f"{{{{steps.{measure.name}.outputs.artifacts.{artifact_name(MEASUREMENT)}}}}}"}
+
+
+def release_lock(undo: Container) -> None:
+    """Add a step that releases the cluster lock before the mutex, or else a queued repair would be refused."""
+    # Keep the test rows, because the report step is verifying them at the same time.
+    release = call(roll_back_run, undo, name="release-lock", values={"keep-ledger": "true"})
+    release.continue_on = ContinueOn(failed=True, error=True)
+
+
+def undo_on_exit() -> Container:
+    """Add the exit handler, which undoes the fault and reports on a stopped drill. Return its undo template."""
+    late_report = with_artifact_folder(container(drill_late_report, timeout="5m", s3=True, size=READING))
+    undo = container(roll_back_run, timeout="5m")
+    with Steps(name=HANDLER):
+        # Continue if the undo step fails, as it does in a stopped run that has inherited a `retryStrategy`.
+        # Run the undo step before the report step, so that the measuring pod has time to save its results.
+        undo_step = call(roll_back_run, undo)
+        undo_step.continue_on = ContinueOn(failed=True, error=True)
+        # Run the fallback report step after every failure. It does nothing if the run already has a report.
+        # Detecting an existing report in the `when` condition would require reading `workflow.failures`.
+        # Reading `workflow.failures` is risky, because an evaluation error would make Argo skip the undo step.
+        call(drill_late_report, late_report, when=AFTER_FAILURE)
+        # If the drill succeeded but the undo step failed, repeat the undo step. If it fails again, the run fails.
+        call(roll_back_run, undo, name="drill-undo-again", when=_SUCCEEDED_WITHOUT_UNDO)
+    return undo
 
 
 def with_artifact_folder(step: Container) -> Container:
