@@ -15,6 +15,7 @@ from steps.core.log import events
 from steps.core.outputs import INTERNAL_PREFIX
 from steps.core.runbook import PREFLIGHT, Declaration, declarations
 from tiphys.cli import cli
+from tiphys.flow_diagram import flow_diagram
 from tiphys.runs.listing import about
 
 PAGE = "../../docs/runbooks.md"
@@ -41,6 +42,8 @@ _HEAD = """\
 Start a runbook with `tiphys submit NAME -p parameter=value --wait`, from the Argo UI, or through the
 [webhook](webhook.md). Parameters without a default are required. See [safety](safety.md) for dry runs and locks, and
 [reports](reports.md) for verdicts and exit codes.
+
+Each runbook's page shows the [nodes](argo-ui.md#read-the-graph) of a run. Those in brackets run only if they are needed.
 """
 
 _RULES = """\
@@ -182,11 +185,13 @@ def _index_entry(manifest: dict[str, Any]) -> str:
 
 
 def runbook_page(manifest: dict[str, Any]) -> str:
-    """Return the description, the parameters and the outputs of one template in Markdown."""
+    """Return the description, the flow, the parameters and the outputs of one template in Markdown."""
     spec = manifest["spec"]
     lines = [f"{_MARK}# {manifest['metadata']['name']}", "", about(manifest), ""]
     if (runbook := _listed(manifest)) and runbook.webhook is None:
         lines += ["Webhooks, GitHub and alerts cannot start this runbook.", ""]
+    if runbook:
+        lines += ["```text", *flow_diagram(spec), "```", ""]
     if parameters := spec.get("arguments", {}).get("parameters", []):
         lines += ["| parameter | default | meaning |", "| --- | --- | --- |"]
         closed = withheld(manifest)

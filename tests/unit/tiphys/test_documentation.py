@@ -306,3 +306,17 @@ def test_runbooks_are_listed_by_property() -> None:
         assert f"| {label} | `repair-cluster` |" in page
     for label in ("have no dry run", "webhooks and GitHub can start"):
         assert f"| {label} | `backup` |" in page
+
+
+def test_flow_shows_nested_parallel_and_conditional_steps() -> None:
+    def step(name: str, template: str = "pod", **fields: str) -> dict[str, str]:
+        return {"name": name, "template": template, **fields}
+
+    templates = [
+        {"name": "main", "steps": [[step("check")], [step("work", "inner", when="x")]]},
+        {"name": "inner", "steps": [[step("a"), step("b")], [step("again", "inner", when="x")]]},
+        {"name": "end", "steps": [[step("undo", when="x")]]},
+        {"name": "pod"},
+    ]
+    page = runbook_page(template("backup", entrypoint="main", onExit="end", templates=templates))
+    assert "```text\nstart → check\n      → [work → a + b]\nexit  → [undo]\n```" in page
