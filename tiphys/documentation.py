@@ -43,7 +43,7 @@ Start a runbook with `tiphys submit NAME -p parameter=value --wait`, from the Ar
 [webhook](webhook.md). Parameters without a default are required. See [safety](safety.md) for dry runs and locks, and
 [reports](reports.md) for verdicts and exit codes.
 
-Each runbook's page shows the [nodes](argo-ui.md#read-the-graph) of a run. Those in brackets run only if they are needed.
+Each runbook's page shows the [nodes](argo-ui.md#read-the-graph) of a run. Those in brackets run only if needed.
 """
 
 _RULES = """\
