@@ -208,7 +208,8 @@ def bind(template: Object, arguments: Object, variables: Mapping[str, Any], look
 
 def _declaration(parameter: Object, variables: Mapping[str, Any]) -> Object:
     """Return the fields of an input parameter that its node shows."""
-    declaration = {key: parameter[key] for key in ("name", "default", "enum", "description") if key in parameter}
+    shown = ("name", "default", "enum", "description")
+    declaration: Object = {key: parameter[key] for key in shown if key in parameter}
     if "description" in declaration:
         # Argo substitutes the whole template, and leaves the tags that it cannot resolve (`SubstituteParams`).
         with suppress(UnresolvedError):
