@@ -216,6 +216,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -480,6 +483,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -581,7 +587,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Stop the source's writes and open the cluster, as the output `summary` describes?
+            description: |-
+              Stop the source's writes and open the cluster, as described below?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -644,7 +653,7 @@ spec:
                   value: '{{workflow.parameters.accept-users}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: switch-cut-over-preflight-run
+            template: cut-over-preflight
         - - name: approval
             template: approval
             when: '{{steps.cut-over-preflight.outputs.parameters.needs-approval}} == true'
@@ -667,7 +676,7 @@ spec:
                   value: '{{steps.cut-over-preflight.outputs.parameters.compared-since}}'
                 - name: compared-summary
                   value: '{{steps.cut-over-preflight.outputs.parameters.compared-summary}}'
-            template: switch-cut-over-run
+            template: cut-over
             when: '{{steps.cut-over-preflight.outputs.parameters.go}} == true'
     - metadata:
         annotations:
@@ -762,96 +771,6 @@ spec:
               failed: true
             template: tiphys-notify
             when: '{{workflow.status}} != Succeeded'
-    - name: switch-cut-over-preflight-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: max-lag-seconds
-          - name: wait-seconds
-          - name: accept
-          - name: accept-users
-          - name: dry-run
-      outputs:
-        parameters:
-          - name: compared-since
-            valueFrom:
-              parameter: '{{steps.cut-over-preflight.outputs.parameters.compared-since}}'
-          - name: compared-summary
-            valueFrom:
-              parameter: '{{steps.cut-over-preflight.outputs.parameters.compared-summary}}'
-          - name: go
-            valueFrom:
-              parameter: '{{steps.cut-over-preflight.outputs.parameters.go}}'
-          - name: needs-approval
-            valueFrom:
-              parameter: '{{steps.cut-over-preflight.outputs.parameters.needs-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: cut-over-preflight
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: max-lag-seconds
-                  value: '{{inputs.parameters.max-lag-seconds}}'
-                - name: wait-seconds
-                  value: '{{inputs.parameters.wait-seconds}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: accept-users
-                  value: '{{inputs.parameters.accept-users}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-            template: cut-over-preflight
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: switch-cut-over-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: max-lag-seconds
-          - name: wait-seconds
-          - name: accept
-          - name: accept-users
-          - name: compared
-          - name: compared-since
-          - name: compared-summary
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: cut-over
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: max-lag-seconds
-                  value: '{{inputs.parameters.max-lag-seconds}}'
-                - name: wait-seconds
-                  value: '{{inputs.parameters.wait-seconds}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: accept-users
-                  value: '{{inputs.parameters.accept-users}}'
-                - name: compared
-                  value: '{{inputs.parameters.compared}}'
-                - name: compared-since
-                  value: '{{inputs.parameters.compared-since}}'
-                - name: compared-summary
-                  value: '{{inputs.parameters.compared-summary}}'
-            template: cut-over
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -478,7 +478,61 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
+    - name: deploy-cluster-gate
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: queue
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: servers
+                  value: '{{workflow.parameters.servers}}'
+                - name: routers
+                  value: '{{workflow.parameters.routers}}'
+                - name: version
+                  value: '{{workflow.parameters.version}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
+                - name: storage
+                  value: '{{workflow.parameters.storage}}'
+                - name: environment
+                  value: '{{workflow.parameters.environment}}'
+                - name: drills
+                  value: '{{workflow.parameters.drills}}'
+                - name: backups
+                  value: '{{workflow.parameters.backups}}'
+                - name: binlogs
+                  value: '{{workflow.parameters.binlogs}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: join-guard
+                  value: '{{workflow.parameters.join-guard}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: can-ask
+                  value: "true"
+            template: deploy-cluster-gate-plan-or-deploy-cluster-run
+        - - name: approval
+            template: deploy-cluster-gate-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -579,7 +633,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run deploy-cluster on this protected cluster, with the parameters of this run?
+            description: |-
+              Run deploy-cluster on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -619,7 +676,7 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: deploy-cluster-gate
+    - name: deploy-cluster-gate-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -627,7 +684,9 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: deploy-cluster
+        - - name: request
+            template: approval
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
@@ -666,23 +725,11 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
-            template: deploy-cluster-gate-deploy-cluster-run
-        - - name: approval
+            template: deploy-cluster-gate-approved-deploy-cluster-run
+        - - name: renew-approval
             template: deploy-cluster-gate-approved
-            when: '{{steps.deploy-cluster.outputs.parameters.asks-approval}} == true'
-    - name: deploy-cluster-gate-approved
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: request
-            template: approval
-        - - name: approved
-            template: deploy-cluster-gate
-    - name: deploy-cluster-gate-deploy-cluster-run
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: deploy-cluster-gate-plan-or-deploy-cluster-run
       inputs:
         parameters:
           - name: cluster
@@ -707,7 +754,7 @@ spec:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.deploy-cluster.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -716,8 +763,8 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: deploy-cluster-gate-deploy-cluster-run-wait-for-repairs-lock
-        - - name: deploy-cluster
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
             arguments:
               parameters:
                 - name: cluster
@@ -756,11 +803,177 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: deploy-cluster-gate-deploy-cluster-run-slot
+            template: deploy-cluster-gate-plan-or-deploy-cluster-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: deploy-cluster-gate-deploy-cluster-run-lock
+    - name: deploy-cluster-gate-plan-or-deploy-cluster-run-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: servers
+          - name: routers
+          - name: version
+          - name: mycnf
+          - name: storage
+          - name: environment
+          - name: drills
+          - name: backups
+          - name: binlogs
+          - name: timeout-seconds
+          - name: join-guard
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.plan-or-deploy-cluster.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: plan-or-deploy-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
+                - name: storage
+                  value: '{{inputs.parameters.storage}}'
+                - name: environment
+                  value: '{{inputs.parameters.environment}}'
+                - name: drills
+                  value: '{{inputs.parameters.drills}}'
+                - name: backups
+                  value: '{{inputs.parameters.backups}}'
+                - name: binlogs
+                  value: '{{inputs.parameters.binlogs}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: join-guard
+                  value: '{{inputs.parameters.join-guard}}'
+                - name: cpu
+                  value: '{{inputs.parameters.cpu}}'
+                - name: memory
+                  value: '{{inputs.parameters.memory}}'
+                - name: storage-class
+                  value: '{{inputs.parameters.storage-class}}'
+                - name: profile
+                  value: '{{inputs.parameters.profile}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: deploy-cluster
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+    - name: wait-for-repairs-lock
+      steps:
+        - - name: no-repair-running
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: deploy-cluster-gate-approved-deploy-cluster-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: servers
+          - name: routers
+          - name: version
+          - name: mycnf
+          - name: storage
+          - name: environment
+          - name: drills
+          - name: backups
+          - name: binlogs
+          - name: timeout-seconds
+          - name: join-guard
+          - name: cpu
+          - name: memory
+          - name: storage-class
+          - name: profile
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
+                - name: storage
+                  value: '{{inputs.parameters.storage}}'
+                - name: environment
+                  value: '{{inputs.parameters.environment}}'
+                - name: drills
+                  value: '{{inputs.parameters.drills}}'
+                - name: backups
+                  value: '{{inputs.parameters.backups}}'
+                - name: binlogs
+                  value: '{{inputs.parameters.binlogs}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: join-guard
+                  value: '{{inputs.parameters.join-guard}}'
+                - name: cpu
+                  value: '{{inputs.parameters.cpu}}'
+                - name: memory
+                  value: '{{inputs.parameters.memory}}'
+                - name: storage-class
+                  value: '{{inputs.parameters.storage-class}}'
+                - name: profile
+                  value: '{{inputs.parameters.profile}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: deploy-cluster-gate-approved-deploy-cluster-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: deploy-cluster-gate-approved-deploy-cluster-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -834,102 +1047,10 @@ spec:
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster
       synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: deploy-cluster-gate-deploy-cluster-run-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: servers
-          - name: routers
-          - name: version
-          - name: mycnf
-          - name: storage
-          - name: environment
-          - name: drills
-          - name: backups
-          - name: binlogs
-          - name: timeout-seconds
-          - name: join-guard
-          - name: cpu
-          - name: memory
-          - name: storage-class
-          - name: profile
-          - name: dry-run
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.deploy-cluster.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: deploy-cluster
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: servers
-                  value: '{{inputs.parameters.servers}}'
-                - name: routers
-                  value: '{{inputs.parameters.routers}}'
-                - name: version
-                  value: '{{inputs.parameters.version}}'
-                - name: mycnf
-                  value: '{{inputs.parameters.mycnf}}'
-                - name: storage
-                  value: '{{inputs.parameters.storage}}'
-                - name: environment
-                  value: '{{inputs.parameters.environment}}'
-                - name: drills
-                  value: '{{inputs.parameters.drills}}'
-                - name: backups
-                  value: '{{inputs.parameters.backups}}'
-                - name: binlogs
-                  value: '{{inputs.parameters.binlogs}}'
-                - name: timeout-seconds
-                  value: '{{inputs.parameters.timeout-seconds}}'
-                - name: join-guard
-                  value: '{{inputs.parameters.join-guard}}'
-                - name: cpu
-                  value: '{{inputs.parameters.cpu}}'
-                - name: memory
-                  value: '{{inputs.parameters.memory}}'
-                - name: storage-class
-                  value: '{{inputs.parameters.storage-class}}'
-                - name: profile
-                  value: '{{inputs.parameters.profile}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: deploy-cluster-gate-deploy-cluster-run-lock
-      synchronization:
         semaphores:
           - configMapKeyRef:
               name: tiphys-settings
               key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: wait-for-repairs
-      suspend:
-        duration: "0"
-    - name: deploy-cluster-gate-deploy-cluster-run-wait-for-repairs-lock
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - name: tiphys-notify-hook
       retryStrategy:
         backoff:

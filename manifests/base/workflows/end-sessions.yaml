@@ -435,7 +435,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: End the sessions, as the output `plan` describes?
+            description: |-
+              End the sessions, as described below?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"

@@ -1178,7 +1178,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Approve this game day, with all its drills?
+            description: |-
+              Approve this game day, with all its drills?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -1261,6 +1264,9 @@ spec:
                 - name: regression-floor-seconds
                   value: '{{workflow.parameters.regression-floor-seconds}}'
             template: game-day-report
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-game-day-'' : ''game-day-''}}{{workflow.parameters.cluster}}'
     - name: afterwards
       steps:
         - - name: game-day-stop
@@ -1301,7 +1307,7 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: game-day-preflight
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
@@ -1315,14 +1321,14 @@ spec:
             template: game-day-game-day-preflight-run
         - - name: approval
             template: approval
-            when: '{{steps.game-day-preflight.outputs.parameters.needs-approval}} == true'
+            when: '{{steps.queue.outputs.parameters.needs-approval}} == true'
         - - name: drills
             arguments:
               parameters:
                 - name: approved
-                  value: '{{steps.game-day-preflight.outputs.parameters.needs-approval}}'
-            template: game-day-drills-run
-            when: '{{steps.game-day-preflight.outputs.parameters.go}} == true'
+                  value: '{{steps.queue.outputs.parameters.needs-approval}}'
+            template: drills
+            when: '{{steps.queue.outputs.parameters.go}} == true'
     - name: game-day-game-day-preflight-run
       inputs:
         parameters:
@@ -1357,26 +1363,6 @@ spec:
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
             template: game-day-preflight
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-game-day-'' : ''game-day-''}}{{workflow.parameters.cluster}}'
-    - name: game-day-drills-run
-      inputs:
-        parameters:
-          - name: approved
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: drills
-            arguments:
-              parameters:
-                - name: approved
-                  value: '{{inputs.parameters.approved}}'
-            template: drills
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-game-day-'' : ''game-day-''}}{{workflow.parameters.cluster}}'

@@ -507,6 +507,149 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.9.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_POD_NAMESPACE
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
+          - name: TIPHYS_POD_NAME
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
+          - name: TIPHYS_POD_UID
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.uid
+          - name: TIPHYS_PLAN
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_RUNBOOK
+            value: node-drain-drill
+        image: ghcr.io/tiphys/step:0.9.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      outputs:
+        parameters:
+          - name: internal_unchanged
+            globalName: internal_unchanged
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/internal_unchanged
+          - name: internal_approved_plan
+            globalName: internal_approved_plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_approved_plan
+          - name: internal_answered_run
+            globalName: internal_answered_run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_answered_run
+          - name: next
+            description: What to do next, as a JSON list, best first.
+            globalName: next
+            valueFrom:
+              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
+              path: /tmp/outputs/next
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          maxDuration: "87600h"
+        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
+        limit: "3"
+        retryPolicy: Always
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: |-
+              Approve draining this node?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: form
+            template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
           tiphys.dev/size: measuring
         labels:
           app.kubernetes.io/part-of: tiphys
@@ -1284,126 +1427,42 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "5m"
-    - metadata:
-        annotations:
-          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
-          karpenter.sh/do-not-disrupt: "true"
-          tiphys.dev/size: steps
-        labels:
-          app.kubernetes.io/part-of: tiphys
-      name: drill-approval
-      activeDeadlineSeconds: 315360000
-      automountServiceAccountToken: true
-      container:
-        args:
-          - "--approve={{=replace(inputs.parameters['approve'], '$', '$' + '$')}}"
-        command:
-          - step
-          - drill-approval
-        env:
-          - name: TIPHYS_WORKFLOW
-            value: '{{workflow.name}}'
-          - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
-          - name: TIPHYS_POD_NAMESPACE
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.namespace
-          - name: TIPHYS_POD_NAME
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.name
-          - name: TIPHYS_POD_UID
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.uid
-          - name: TIPHYS_PLAN
-            value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
-          - name: TIPHYS_RUNBOOK
-            value: node-drain-drill
-        image: ghcr.io/tiphys/step:0.9.0
-        resources:
-          limits:
-            cpu: "1"
-            memory: "512Mi"
-          requests:
-            cpu: "50m"
-            memory: "128Mi"
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-              - ALL
-          readOnlyRootFilesystem: true
-          runAsNonRoot: true
-        volumeMounts:
-          - name: tiphys-scratch
-            mountPath: /tmp
-      inputs:
-        parameters:
-          - name: approve
-      outputs:
-        parameters:
-          - name: internal_unchanged
-            globalName: internal_unchanged
-            valueFrom:
-              default: "false"
-              path: /tmp/outputs/internal_unchanged
-          - name: internal_approved_plan
-            globalName: internal_approved_plan
-            valueFrom:
-              default: ''
-              path: /tmp/outputs/internal_approved_plan
-          - name: internal_answered_run
-            globalName: internal_answered_run
-            valueFrom:
-              default: ''
-              path: /tmp/outputs/internal_answered_run
-          - name: next
-            description: What to do next, as a JSON list, best first.
-            globalName: next
-            valueFrom:
-              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
-              path: /tmp/outputs/next
-      retryStrategy:
-        backoff:
-          duration: "2s"
-          maxDuration: "87600h"
-        expression: lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
-        limit: "3"
-        retryPolicy: Always
-      timeout: "1m"
-    - name: approval-form
-      inputs:
-        parameters:
-          - name: approve
-            default: "NO"
-            description: Approve draining this node?
-            enum:
-              - "YES"
-              - "NO"
-      outputs:
-        parameters:
-          - name: approve
-            valueFrom:
-              default: "NO"
-              supplied: {}
-      suspend:
-        duration: "2h"
-    - name: approval
-      outputs:
-        parameters:
-          - name: approved-at
-            description: Time of the approval, if the run needed one.
-            globalName: approved-at
-            valueFrom:
-              parameter: '{{steps.form.finishedAt}}'
+    - name: afterwards
+      steps:
+        - - name: drill-undo
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep-ledger
+                  value: '{{workflow.parameters.keep-ledger}}'
+            continueOn:
+              error: true
+              failed: true
+            template: drill-undo
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'''
+        - - name: drill-late-report
+            continueOn:
+              error: true
+              failed: true
+            template: drill-late-report
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
+        - - name: drill-undo-again
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep-ledger
+                  value: '{{workflow.parameters.keep-ledger}}'
+            template: drill-undo
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded && {{steps.drill-undo.status}} != Skipped'
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+            when: '{{workflow.status}} != Succeeded'
+    - name: node-drain-drill
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1411,19 +1470,52 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: form
-            template: approval-form
-          - name: tiphys-notify
-            continueOn:
-              error: true
-              failed: true
-            template: tiphys-notify
-        - - name: answer
+        - - name: queue
             arguments:
               parameters:
-                - name: approve
-                  value: '{{steps.form.outputs.parameters.approve}}'
-            template: drill-approval
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: app-url
+                  value: '{{workflow.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{workflow.parameters.app-verify-tls}}'
+                - name: max-app-downtime-seconds
+                  value: '{{workflow.parameters.max-app-downtime-seconds}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
+                - name: target
+                  value: '{{workflow.parameters.target}}'
+                - name: node
+                  value: '{{workflow.parameters.node}}'
+                - name: switchover-first
+                  value: '{{workflow.parameters.switchover-first}}'
+                - name: eviction-seconds
+                  value: '{{workflow.parameters.eviction-seconds}}'
+                - name: delete-emptydir-data
+                  value: '{{workflow.parameters.delete-emptydir-data}}'
+                - name: force
+                  value: '{{workflow.parameters.force}}'
+                - name: empty-dir
+                  value: '{{workflow.parameters.empty-dir}}'
+                - name: unmanaged
+                  value: '{{workflow.parameters.unmanaged}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+            template: node-drain-drill-drain-preflight-run
+        - - name: approval
+            template: approval
+            when: '{{steps.queue.outputs.parameters.needs-approval}} == true'
+        - - name: queue-before-drill
+            arguments:
+              parameters:
+                - name: node
+                  value: '{{steps.queue.outputs.parameters.node}}'
+            template: node-drain-drill-drill-run
+            when: '{{steps.queue.outputs.parameters.go}} == true'
     - name: drill
       inputs:
         parameters:
@@ -1515,95 +1607,9 @@ spec:
               error: true
               failed: true
             template: drill-undo
-    - name: afterwards
-      steps:
-        - - name: drill-undo
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: keep-ledger
-                  value: '{{workflow.parameters.keep-ledger}}'
-            continueOn:
-              error: true
-              failed: true
-            template: drill-undo
-            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'''
-        - - name: drill-late-report
-            continueOn:
-              error: true
-              failed: true
-            template: drill-late-report
-            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
-        - - name: drill-undo-again
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: keep-ledger
-                  value: '{{workflow.parameters.keep-ledger}}'
-            template: drill-undo
-            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded && {{steps.drill-undo.status}} != Skipped'
-        - - name: tiphys-notify
-            continueOn:
-              error: true
-              failed: true
-            template: tiphys-notify
-            when: '{{workflow.status}} != Succeeded'
-    - name: node-drain-drill
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: drain-preflight
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: app-url
-                  value: '{{workflow.parameters.app-url}}'
-                - name: app-verify-tls
-                  value: '{{workflow.parameters.app-verify-tls}}'
-                - name: max-app-downtime-seconds
-                  value: '{{workflow.parameters.max-app-downtime-seconds}}'
-                - name: transaction-seconds
-                  value: '{{workflow.parameters.transaction-seconds}}'
-                - name: accept
-                  value: '{{workflow.parameters.accept}}'
-                - name: max-pause-seconds
-                  value: '{{workflow.parameters.max-pause-seconds}}'
-                - name: target
-                  value: '{{workflow.parameters.target}}'
-                - name: node
-                  value: '{{workflow.parameters.node}}'
-                - name: switchover-first
-                  value: '{{workflow.parameters.switchover-first}}'
-                - name: eviction-seconds
-                  value: '{{workflow.parameters.eviction-seconds}}'
-                - name: delete-emptydir-data
-                  value: '{{workflow.parameters.delete-emptydir-data}}'
-                - name: force
-                  value: '{{workflow.parameters.force}}'
-                - name: empty-dir
-                  value: '{{workflow.parameters.empty-dir}}'
-                - name: unmanaged
-                  value: '{{workflow.parameters.unmanaged}}'
-                - name: dry-run
-                  value: '{{workflow.parameters.dry-run}}'
-            template: node-drain-drill-drain-preflight-run
-        - - name: approval
-            template: approval
-            when: '{{steps.drain-preflight.outputs.parameters.needs-approval}} == true'
-        - - name: drill
-            arguments:
-              parameters:
-                - name: node
-                  value: '{{steps.drain-preflight.outputs.parameters.node}}'
-            template: node-drain-drill-drill-run
-            when: '{{steps.drain-preflight.outputs.parameters.go}} == true'
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - name: node-drain-drill-drain-preflight-run
       inputs:
         parameters:
@@ -1642,7 +1648,7 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: node-drain-drill-drain-preflight-run-wait-for-repairs-lock
+            template: wait-for-repairs-lock
         - - name: drain-preflight
             arguments:
               parameters:
@@ -1685,15 +1691,9 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
-    - name: node-drain-drill-drain-preflight-run-wait-for-repairs-lock
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+    - name: wait-for-repairs-lock
       steps:
-        - - name: wait-for-repairs
+        - - name: no-repair-running
             template: wait-for-repairs
       synchronization:
         mutexes:
@@ -1710,8 +1710,8 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: node-drain-drill-drill-run-wait-for-repairs-lock
-        - - name: drill
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
             arguments:
               parameters:
                 - name: node
@@ -1720,7 +1720,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: node-drain-drill-drill-run-lock
+    - name: node-drain-drill-drill-run-slot
       inputs:
         parameters:
           - name: node
@@ -1738,43 +1738,10 @@ spec:
                   value: '{{inputs.parameters.node}}'
             template: drill
       synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: node-drain-drill-drill-run-slot
-      inputs:
-        parameters:
-          - name: node
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: drill
-            arguments:
-              parameters:
-                - name: node
-                  value: '{{inputs.parameters.node}}'
-            template: node-drain-drill-drill-run-lock
-      synchronization:
         semaphores:
           - configMapKeyRef:
               name: tiphys-settings
               key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: node-drain-drill-drill-run-wait-for-repairs-lock
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

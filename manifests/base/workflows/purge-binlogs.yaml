@@ -323,6 +323,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -424,7 +427,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run purge-binlogs on this protected cluster, with the parameters of this run?
+            description: |-
+              Run purge-binlogs on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -472,6 +478,35 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
+        - - name: plan-or-purge-binlogs
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep
+                  value: '{{workflow.parameters.keep}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: can-ask
+                  value: "true"
+            template: purge-binlogs
+        - - name: approval
+            template: purge-binlogs-gate-approved
+            when: '{{steps.plan-or-purge-binlogs.outputs.parameters.asks-approval}} == true'
+    - name: purge-binlogs-gate-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
         - - name: purge-binlogs
             arguments:
               parameters:
@@ -487,62 +522,10 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
-            template: purge-binlogs-gate-purge-binlogs-run
-        - - name: approval
+            template: purge-binlogs
+        - - name: renew-approval
             template: purge-binlogs-gate-approved
             when: '{{steps.purge-binlogs.outputs.parameters.asks-approval}} == true'
-    - name: purge-binlogs-gate-approved
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: request
-            template: approval
-        - - name: approved
-            template: purge-binlogs-gate
-    - name: purge-binlogs-gate-purge-binlogs-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: keep
-          - name: accept
-          - name: timeout-seconds
-          - name: dry-run
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.purge-binlogs.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: purge-binlogs
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: keep
-                  value: '{{inputs.parameters.keep}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: timeout-seconds
-                  value: '{{inputs.parameters.timeout-seconds}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: purge-binlogs
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - name: tiphys-notify-hook
       retryStrategy:
         backoff:

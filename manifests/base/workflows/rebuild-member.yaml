@@ -336,6 +336,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -437,7 +440,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Delete this member's volume, as the output `plan` describes?
+            description: |-
+              Delete this member's volume, as described below?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -485,7 +491,7 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: rebuild-preflight
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
@@ -499,7 +505,7 @@ spec:
             template: rebuild-rebuild-preflight-run
         - - name: approval
             template: approval
-            when: '{{steps.rebuild-preflight.outputs.parameters.needs-approval}} == true'
+            when: '{{steps.queue.outputs.parameters.needs-approval}} == true'
         - - name: rebuild-member
             arguments:
               parameters:
@@ -512,11 +518,11 @@ spec:
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: claim-uid
-                  value: '{{steps.rebuild-preflight.outputs.parameters.claim-uid}}'
+                  value: '{{steps.queue.outputs.parameters.claim-uid}}'
                 - name: errant-gtids
-                  value: '{{steps.rebuild-preflight.outputs.parameters.errant-gtids}}'
-            template: rebuild-rebuild-member-run
-            when: '{{steps.rebuild-preflight.outputs.parameters.go}} == true'
+                  value: '{{steps.queue.outputs.parameters.errant-gtids}}'
+            template: rebuild-member
+            when: '{{steps.queue.outputs.parameters.go}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -650,41 +656,6 @@ spec:
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
             template: rebuild-preflight
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: rebuild-rebuild-member-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: member
-          - name: accept
-          - name: timeout-seconds
-          - name: claim-uid
-          - name: errant-gtids
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: rebuild-member
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: member
-                  value: '{{inputs.parameters.member}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: timeout-seconds
-                  value: '{{inputs.parameters.timeout-seconds}}'
-                - name: claim-uid
-                  value: '{{inputs.parameters.claim-uid}}'
-                - name: errant-gtids
-                  value: '{{inputs.parameters.errant-gtids}}'
-            template: rebuild-member
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'

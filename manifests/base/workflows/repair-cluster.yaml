@@ -540,6 +540,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -641,7 +644,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Repair the cluster, as the output `plan` describes?
+            description: |-
+              Repair the cluster, as described below?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -689,7 +695,7 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: repair-preflight
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
@@ -705,7 +711,7 @@ spec:
             template: repair-repair-preflight-run
         - - name: approval
             template: approval
-            when: '{{steps.repair-preflight.outputs.parameters.needs-approval}} == true'
+            when: '{{steps.queue.outputs.parameters.needs-approval}} == true'
         - - name: repair-cluster
             arguments:
               parameters:
@@ -720,9 +726,9 @@ spec:
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: kept-gtids
-                  value: '{{steps.repair-preflight.outputs.parameters.kept-gtids}}'
-            template: repair-repair-cluster-run
-            when: '{{steps.repair-preflight.outputs.parameters.go}} == true'
+                  value: '{{steps.queue.outputs.parameters.kept-gtids}}'
+            template: repair-cluster
+            when: '{{steps.queue.outputs.parameters.go}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -856,41 +862,6 @@ spec:
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
             template: repair-preflight
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: repair-repair-cluster-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: accept
-          - name: from
-          - name: fenced
-          - name: timeout-seconds
-          - name: kept-gtids
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: repair-cluster
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: from
-                  value: '{{inputs.parameters.from}}'
-                - name: fenced
-                  value: '{{inputs.parameters.fenced}}'
-                - name: timeout-seconds
-                  value: '{{inputs.parameters.timeout-seconds}}'
-                - name: kept-gtids
-                  value: '{{inputs.parameters.kept-gtids}}'
-            template: repair-cluster
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'

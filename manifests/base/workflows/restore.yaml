@@ -515,7 +515,7 @@ spec:
               default: ''
               path: /tmp/outputs/routers
           - name: storage
-            description: Volume size for deploy-cluster, or empty to let it choose.
+            description: Volume size for deploy-cluster.
             valueFrom:
               default: ''
               path: /tmp/outputs/storage
@@ -1772,11 +1772,11 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: create-and-restore
-            template: create-and-restore-create-and-restore-run
+        - - name: queue
+            template: create-and-restore-plan-or-apply-run
         - - name: approval
             template: create-and-restore-approved
-            when: '{{steps.create-and-restore.outputs.parameters.asks-approval}} == true'
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - name: restore
       retryStrategy:
         backoff:
@@ -1785,10 +1785,21 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: create-and-restore
+        - - name: into-new-cluster
             template: create-and-restore
             when: '{{workflow.parameters.create}} == true'
-        - - name: restore
+        - - name: into-existing-cluster
+            template: restore-into-existing
+            when: '{{workflow.parameters.create}} != true'
+    - name: restore-into-existing
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
@@ -1835,8 +1846,12 @@ spec:
                   value: '{{workflow.parameters.servers}}'
                 - name: chosen
                   value: ''
-            template: restore-gate-1
-            when: '{{workflow.parameters.create}} != true'
+                - name: can-ask
+                  value: "true"
+            template: restore-into-existing-plan-or-restore-run
+        - - name: approval
+            template: restore-into-existing-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -1937,7 +1952,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run restore on this protected cluster, with the parameters of this run?
+            description: |-
+              Run restore on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -2222,6 +2240,9 @@ spec:
                   value: '{{steps.find-backup.outputs.parameters.found}}'
             template: restore-backup
             when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true'
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - name: create-and-restore-approved
       retryStrategy:
         backoff:
@@ -2232,164 +2253,12 @@ spec:
       steps:
         - - name: request
             template: approval
-        - - name: approved
-            template: create-and-restore
-    - name: restore-gate-1
-      inputs:
-        parameters:
-          - name: cluster
-          - name: until
-          - name: until-gtid
-          - name: before-gtid
-          - name: skip-gtid
-          - name: from-bucket
-          - name: from-namespace
-          - name: backup
-          - name: from-cluster
-          - name: schemas
-          - name: tables
-          - name: invisible-key
-          - name: accept-missing
-          - name: keep-events-disabled
-          - name: like
-          - name: abandon
-          - name: dry-run
-          - name: create
-          - name: replace
-          - name: parallel
-          - name: grow-to
-          - name: chosen
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: restore
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: until
-                  value: '{{inputs.parameters.until}}'
-                - name: until-gtid
-                  value: '{{inputs.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{inputs.parameters.skip-gtid}}'
-                - name: from-bucket
-                  value: '{{inputs.parameters.from-bucket}}'
-                - name: from-namespace
-                  value: '{{inputs.parameters.from-namespace}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: keep-events-disabled
-                  value: '{{inputs.parameters.keep-events-disabled}}'
-                - name: like
-                  value: '{{inputs.parameters.like}}'
-                - name: abandon
-                  value: '{{inputs.parameters.abandon}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: create
-                  value: '{{inputs.parameters.create}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
-                - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
-                - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
-                - name: can-ask
-                  value: "true"
-            template: restore-gate-1-restore-run
-        - - name: approval
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: until
-                  value: '{{inputs.parameters.until}}'
-                - name: until-gtid
-                  value: '{{inputs.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{inputs.parameters.skip-gtid}}'
-                - name: from-bucket
-                  value: '{{inputs.parameters.from-bucket}}'
-                - name: from-namespace
-                  value: '{{inputs.parameters.from-namespace}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
-                - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
-                - name: keep-events-disabled
-                  value: '{{inputs.parameters.keep-events-disabled}}'
-                - name: like
-                  value: '{{inputs.parameters.like}}'
-                - name: abandon
-                  value: '{{inputs.parameters.abandon}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: create
-                  value: '{{inputs.parameters.create}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
-                - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
-                - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
-            template: restore-gate-1-approved
-            when: '{{steps.restore.outputs.parameters.asks-approval}} == true'
-    - name: restore-gate-1-approved
-      inputs:
-        parameters:
-          - name: cluster
-          - name: until
-          - name: until-gtid
-          - name: before-gtid
-          - name: skip-gtid
-          - name: from-bucket
-          - name: from-namespace
-          - name: backup
-          - name: from-cluster
-          - name: schemas
-          - name: tables
-          - name: invisible-key
-          - name: accept-missing
-          - name: keep-events-disabled
-          - name: like
-          - name: abandon
-          - name: dry-run
-          - name: create
-          - name: replace
-          - name: parallel
-          - name: grow-to
-          - name: chosen
+        - - name: queue
+            template: create-and-restore-approved-apply-run
+        - - name: renew-approval
+            template: create-and-restore-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: restore-into-existing-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -2399,60 +2268,65 @@ spec:
       steps:
         - - name: request
             template: approval
-        - - name: approved
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
+                  value: '{{workflow.parameters.cluster}}'
                 - name: until
-                  value: '{{inputs.parameters.until}}'
+                  value: '{{workflow.parameters.until}}'
                 - name: until-gtid
-                  value: '{{inputs.parameters.until-gtid}}'
+                  value: '{{workflow.parameters.until-gtid}}'
                 - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
+                  value: '{{workflow.parameters.before-gtid}}'
                 - name: skip-gtid
-                  value: '{{inputs.parameters.skip-gtid}}'
+                  value: '{{workflow.parameters.skip-gtid}}'
                 - name: from-bucket
-                  value: '{{inputs.parameters.from-bucket}}'
+                  value: '{{workflow.parameters.from-bucket}}'
                 - name: from-namespace
-                  value: '{{inputs.parameters.from-namespace}}'
+                  value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
-                  value: '{{inputs.parameters.backup}}'
+                  value: '{{workflow.parameters.backup}}'
                 - name: from-cluster
-                  value: '{{inputs.parameters.from-cluster}}'
+                  value: '{{workflow.parameters.from-cluster}}'
                 - name: schemas
-                  value: '{{inputs.parameters.schemas}}'
+                  value: '{{workflow.parameters.schemas}}'
                 - name: tables
-                  value: '{{inputs.parameters.tables}}'
+                  value: '{{workflow.parameters.tables}}'
                 - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
+                  value: '{{workflow.parameters.invisible-key}}'
                 - name: accept-missing
-                  value: '{{inputs.parameters.accept-missing}}'
+                  value: '{{workflow.parameters.accept-missing}}'
                 - name: keep-events-disabled
-                  value: '{{inputs.parameters.keep-events-disabled}}'
+                  value: '{{workflow.parameters.keep-events-disabled}}'
                 - name: like
-                  value: '{{inputs.parameters.like}}'
+                  value: '{{workflow.parameters.like}}'
                 - name: abandon
-                  value: '{{inputs.parameters.abandon}}'
+                  value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
+                  value: '{{workflow.parameters.dry-run}}'
                 - name: create
-                  value: '{{inputs.parameters.create}}'
+                  value: '{{workflow.parameters.create}}'
                 - name: replace
-                  value: '{{inputs.parameters.replace}}'
+                  value: '{{workflow.parameters.replace}}'
                 - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
+                  value: '{{workflow.parameters.parallel}}'
                 - name: grow-to
-                  value: '{{inputs.parameters.grow-to}}'
+                  value: '{{workflow.parameters.servers}}'
                 - name: chosen
-                  value: '{{inputs.parameters.chosen}}'
-            template: restore-gate-1
-    - name: create-and-restore-create-and-restore-run
+                  value: ''
+                - name: can-ask
+                  value: "true"
+            template: restore-into-existing-approved-restore-run
+        - - name: renew-approval
+            template: restore-into-existing-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: create-and-restore-plan-or-apply-run
       outputs:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.create-and-restore.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.plan-or-apply.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -2460,30 +2334,12 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: create-and-restore
-            template: create-and-restore-create-and-restore-run-lock
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: create-and-restore-create-and-restore-run-lock
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.create-and-restore.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: create-and-restore
+        - - name: plan-or-apply
             template: create-and-restore-steps
       synchronization:
         mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: restore-gate-1-restore-run
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: restore-into-existing-plan-or-restore-run
       inputs:
         parameters:
           - name: cluster
@@ -2513,7 +2369,7 @@ spec:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.restore.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.wait-for-changes.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -2521,7 +2377,7 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: restore
+        - - name: wait-for-changes
             arguments:
               parameters:
                 - name: cluster
@@ -2570,11 +2426,211 @@ spec:
                   value: '{{inputs.parameters.chosen}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: restore-gate-1-restore-run-lock
+            template: restore-into-existing-plan-or-restore-run-lock
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: restore-gate-1-restore-run-lock
+    - name: restore-into-existing-plan-or-restore-run-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
+          - name: backup
+          - name: from-cluster
+          - name: schemas
+          - name: tables
+          - name: invisible-key
+          - name: accept-missing
+          - name: keep-events-disabled
+          - name: like
+          - name: abandon
+          - name: dry-run
+          - name: create
+          - name: replace
+          - name: parallel
+          - name: grow-to
+          - name: chosen
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.plan-or-restore.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: plan-or-restore
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: restore-backup
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: create-and-restore-approved-apply-run
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.apply.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: apply
+            template: create-and-restore-steps
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: restore-into-existing-approved-restore-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: from-bucket
+          - name: from-namespace
+          - name: backup
+          - name: from-cluster
+          - name: schemas
+          - name: tables
+          - name: invisible-key
+          - name: accept-missing
+          - name: keep-events-disabled
+          - name: like
+          - name: abandon
+          - name: dry-run
+          - name: create
+          - name: replace
+          - name: parallel
+          - name: grow-to
+          - name: chosen
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.wait-for-changes.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-changes
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: from-bucket
+                  value: '{{inputs.parameters.from-bucket}}'
+                - name: from-namespace
+                  value: '{{inputs.parameters.from-namespace}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: restore-into-existing-approved-restore-run-lock
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: restore-into-existing-approved-restore-run-lock
       inputs:
         parameters:
           - name: cluster

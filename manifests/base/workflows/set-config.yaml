@@ -253,6 +253,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -447,7 +450,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run set-config on this protected cluster, with the parameters of this run?
+            description: |-
+              Run set-config on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -495,7 +501,7 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: set-config
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
@@ -516,10 +522,10 @@ spec:
                   value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: set-config-gate-set-config-run
+            template: set-config-gate-plan-or-set-config-run
         - - name: approval
             template: set-config-gate-approved
-            when: '{{steps.set-config.outputs.parameters.asks-approval}} == true'
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - name: set-config-gate-approved
       retryStrategy:
         backoff:
@@ -530,9 +536,32 @@ spec:
       steps:
         - - name: request
             template: approval
-        - - name: approved
-            template: set-config-gate
-    - name: set-config-gate-set-config-run
+        - - name: queue
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: settings
+                  value: '{{workflow.parameters.settings}}'
+                - name: member-timeout-seconds
+                  value: '{{workflow.parameters.member-timeout-seconds}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
+                - name: can-ask
+                  value: "true"
+            template: set-config-gate-approved-set-config-run
+        - - name: renew-approval
+            template: set-config-gate-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: set-config-gate-plan-or-set-config-run
       inputs:
         parameters:
           - name: cluster
@@ -548,7 +577,7 @@ spec:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.set-config.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -557,8 +586,8 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: set-config-gate-set-config-run-wait-for-repairs-lock
-        - - name: set-config
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
             arguments:
               parameters:
                 - name: cluster
@@ -579,11 +608,123 @@ spec:
                   value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: set-config-gate-set-config-run-slot
+            template: set-config-gate-plan-or-set-config-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: set-config-gate-set-config-run-lock
+    - name: set-config-gate-plan-or-set-config-run-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: settings
+          - name: member-timeout-seconds
+          - name: allow-outage
+          - name: dry-run
+          - name: transaction-seconds
+          - name: accept
+          - name: max-pause-seconds
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.plan-or-set-config.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: plan-or-set-config
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: settings
+                  value: '{{inputs.parameters.settings}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: set-config
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+    - name: wait-for-repairs-lock
+      steps:
+        - - name: no-repair-running
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: set-config-gate-approved-set-config-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: settings
+          - name: member-timeout-seconds
+          - name: allow-outage
+          - name: dry-run
+          - name: transaction-seconds
+          - name: accept
+          - name: max-pause-seconds
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: settings
+                  value: '{{inputs.parameters.settings}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: set-config-gate-approved-set-config-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: set-config-gate-approved-set-config-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -630,75 +771,10 @@ spec:
                   value: '{{inputs.parameters.can-ask}}'
             template: set-config
       synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: set-config-gate-set-config-run-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: settings
-          - name: member-timeout-seconds
-          - name: allow-outage
-          - name: dry-run
-          - name: transaction-seconds
-          - name: accept
-          - name: max-pause-seconds
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.set-config.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: set-config
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: settings
-                  value: '{{inputs.parameters.settings}}'
-                - name: member-timeout-seconds
-                  value: '{{inputs.parameters.member-timeout-seconds}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: transaction-seconds
-                  value: '{{inputs.parameters.transaction-seconds}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: max-pause-seconds
-                  value: '{{inputs.parameters.max-pause-seconds}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: set-config-gate-set-config-run-lock
-      synchronization:
         semaphores:
           - configMapKeyRef:
               name: tiphys-settings
               key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: wait-for-repairs
-      suspend:
-        duration: "0"
-    - name: set-config-gate-set-config-run-wait-for-repairs-lock
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

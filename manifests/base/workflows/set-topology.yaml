@@ -261,6 +261,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -365,11 +368,11 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: topology
+        - - name: plan-or-apply
             template: topology-steps
         - - name: approval
             template: topology-approved
-            when: '{{steps.topology.outputs.parameters.asks-approval}} == true'
+            when: '{{steps.plan-or-apply.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -470,7 +473,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run set-topology on this protected cluster, with the parameters of this run?
+            description: |-
+              Run set-topology on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -515,7 +521,7 @@ spec:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.set-topology.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.plan-or-set-topology.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -523,7 +529,7 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: set-topology
+        - - name: plan-or-set-topology
             arguments:
               parameters:
                 - name: cluster
@@ -546,14 +552,14 @@ spec:
                   value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: topology-steps-set-topology-lock
+            template: set-topology
         - - name: lifetime
             arguments:
               parameters:
                 - name: lifetime
-                  value: '{{steps.set-topology.outputs.parameters.wait}}'
+                  value: '{{steps.plan-or-set-topology.outputs.parameters.wait}}'
             template: lifetime
-            when: '{{steps.set-topology.outputs.parameters.asks-approval}} != true && ({{steps.set-topology.outputs.parameters.goes-back}} == true)'
+            when: '{{steps.plan-or-set-topology.outputs.parameters.asks-approval}} != true && ({{steps.plan-or-set-topology.outputs.parameters.goes-back}} == true)'
     - name: topology-approved
       retryStrategy:
         backoff:
@@ -564,66 +570,11 @@ spec:
       steps:
         - - name: request
             template: approval
-        - - name: approved
-            template: topology
-    - name: topology-steps-set-topology-lock
-      inputs:
-        parameters:
-          - name: cluster
-          - name: mode
-          - name: primary
-          - name: lifetime
-          - name: accept
-          - name: timeout-seconds
-          - name: dry-run
-          - name: transaction-seconds
-          - name: max-pause-seconds
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.set-topology.outputs.parameters.asks-approval}}'
-          - name: goes-back
-            valueFrom:
-              parameter: '{{steps.set-topology.outputs.parameters.goes-back}}'
-          - name: wait
-            valueFrom:
-              parameter: '{{steps.set-topology.outputs.parameters.wait}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: set-topology
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: mode
-                  value: '{{inputs.parameters.mode}}'
-                - name: primary
-                  value: '{{inputs.parameters.primary}}'
-                - name: lifetime
-                  value: '{{inputs.parameters.lifetime}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: timeout-seconds
-                  value: '{{inputs.parameters.timeout-seconds}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: transaction-seconds
-                  value: '{{inputs.parameters.transaction-seconds}}'
-                - name: max-pause-seconds
-                  value: '{{inputs.parameters.max-pause-seconds}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: set-topology
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+        - - name: apply
+            template: topology-steps
+        - - name: renew-approval
+            template: topology-approved
+            when: '{{steps.apply.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

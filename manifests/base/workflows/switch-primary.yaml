@@ -306,6 +306,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -500,7 +503,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run switch-primary on this protected cluster, with the parameters of this run?
+            description: |-
+              Run switch-primary on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -548,6 +554,47 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
+        - - name: plan-or-switch-primary
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: to
+                  value: '{{workflow.parameters.to}}'
+                - name: measure
+                  value: '{{workflow.parameters.measure}}'
+                - name: app-url
+                  value: '{{workflow.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{workflow.parameters.app-verify-tls}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: off-node
+                  value: '{{workflow.parameters.off-node}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
+                - name: can-ask
+                  value: "true"
+            template: switch-primary
+        - - name: approval
+            template: switch-primary-gate-approved
+            when: '{{steps.plan-or-switch-primary.outputs.parameters.asks-approval}} == true'
+    - name: switch-primary-gate-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
         - - name: switch-primary
             arguments:
               parameters:
@@ -575,80 +622,10 @@ spec:
                   value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: switch-primary-gate-switch-primary-run
-        - - name: approval
+            template: switch-primary
+        - - name: renew-approval
             template: switch-primary-gate-approved
             when: '{{steps.switch-primary.outputs.parameters.asks-approval}} == true'
-    - name: switch-primary-gate-approved
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: request
-            template: approval
-        - - name: approved
-            template: switch-primary-gate
-    - name: switch-primary-gate-switch-primary-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: to
-          - name: measure
-          - name: app-url
-          - name: app-verify-tls
-          - name: transaction-seconds
-          - name: timeout-seconds
-          - name: dry-run
-          - name: accept
-          - name: off-node
-          - name: max-pause-seconds
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.switch-primary.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: switch-primary
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: to
-                  value: '{{inputs.parameters.to}}'
-                - name: measure
-                  value: '{{inputs.parameters.measure}}'
-                - name: app-url
-                  value: '{{inputs.parameters.app-url}}'
-                - name: app-verify-tls
-                  value: '{{inputs.parameters.app-verify-tls}}'
-                - name: transaction-seconds
-                  value: '{{inputs.parameters.transaction-seconds}}'
-                - name: timeout-seconds
-                  value: '{{inputs.parameters.timeout-seconds}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: off-node
-                  value: '{{inputs.parameters.off-node}}'
-                - name: max-pause-seconds
-                  value: '{{inputs.parameters.max-pause-seconds}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: switch-primary
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

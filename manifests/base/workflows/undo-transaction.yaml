@@ -434,6 +434,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -767,6 +770,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -868,7 +874,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Change the rows, as the output `summary` and the report describe?
+            description: |-
+              Change the rows, as described below and in the report?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -939,7 +948,7 @@ spec:
                   value: '{{workflow.parameters.tables}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
-            template: undo-undo-preflight-run
+            template: undo-preflight
         - - name: approval
             template: approval
             when: '{{steps.undo-preflight.outputs.parameters.needs-approval}} == true'
@@ -964,7 +973,7 @@ spec:
                   value: '{{workflow.parameters.tables}}'
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
-            template: undo-undo-transaction-run
+            template: undo-transaction
             when: '{{steps.undo-preflight.outputs.parameters.go}} == true'
     - metadata:
         annotations:
@@ -1059,105 +1068,6 @@ spec:
               failed: true
             template: tiphys-notify
             when: '{{workflow.status}} != Succeeded'
-    - name: undo-undo-preflight-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: gtid
-          - name: on-conflict
-          - name: rows-per-second
-          - name: batch-rows
-          - name: history
-          - name: dry-run
-          - name: level
-          - name: tables
-          - name: accept
-      outputs:
-        parameters:
-          - name: go
-            valueFrom:
-              parameter: '{{steps.undo-preflight.outputs.parameters.go}}'
-          - name: needs-approval
-            valueFrom:
-              parameter: '{{steps.undo-preflight.outputs.parameters.needs-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: undo-preflight
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: gtid
-                  value: '{{inputs.parameters.gtid}}'
-                - name: on-conflict
-                  value: '{{inputs.parameters.on-conflict}}'
-                - name: rows-per-second
-                  value: '{{inputs.parameters.rows-per-second}}'
-                - name: batch-rows
-                  value: '{{inputs.parameters.batch-rows}}'
-                - name: history
-                  value: '{{inputs.parameters.history}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: level
-                  value: '{{inputs.parameters.level}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-            template: undo-preflight
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: undo-undo-transaction-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: gtid
-          - name: on-conflict
-          - name: rows-per-second
-          - name: batch-rows
-          - name: history
-          - name: level
-          - name: tables
-          - name: accept
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: undo-transaction
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: gtid
-                  value: '{{inputs.parameters.gtid}}'
-                - name: on-conflict
-                  value: '{{inputs.parameters.on-conflict}}'
-                - name: rows-per-second
-                  value: '{{inputs.parameters.rows-per-second}}'
-                - name: batch-rows
-                  value: '{{inputs.parameters.batch-rows}}'
-                - name: history
-                  value: '{{inputs.parameters.history}}'
-                - name: level
-                  value: '{{inputs.parameters.level}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-            template: undo-transaction
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

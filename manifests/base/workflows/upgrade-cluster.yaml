@@ -1061,11 +1061,11 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: upgrade
-            template: upgrade-upgrade-run
+        - - name: queue
+            template: upgrade-plan-or-apply-run
         - - name: approval
             template: upgrade-approved
-            when: '{{steps.upgrade.outputs.parameters.asks-approval}} == true'
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -1343,7 +1343,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run upgrade-cluster on this protected cluster, with the parameters of this run?
+            description: |-
+              Run upgrade-cluster on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -1486,6 +1489,9 @@ spec:
                   value: '{{workflow.parameters.max-pause-seconds}}'
             template: upgrade-cluster
             when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true)'
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - name: upgrade-approved
       retryStrategy:
         backoff:
@@ -1496,14 +1502,17 @@ spec:
       steps:
         - - name: request
             template: approval
-        - - name: approved
-            template: upgrade
-    - name: upgrade-upgrade-run
+        - - name: queue
+            template: upgrade-approved-apply-run
+        - - name: renew-approval
+            template: upgrade-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: upgrade-plan-or-apply-run
       outputs:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.upgrade.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1512,18 +1521,18 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: upgrade-upgrade-run-wait-for-repairs-lock
-        - - name: upgrade
-            template: upgrade-upgrade-run-slot
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
+            template: upgrade-plan-or-apply-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: upgrade-upgrade-run-lock
+    - name: upgrade-plan-or-apply-run-slot
       outputs:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.upgrade.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.plan-or-apply.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1531,26 +1540,8 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: upgrade
+        - - name: plan-or-apply
             template: upgrade-steps
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: upgrade-upgrade-run-slot
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.upgrade.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: upgrade
-            template: upgrade-upgrade-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
@@ -1559,7 +1550,19 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
-    - name: upgrade-upgrade-run-wait-for-repairs-lock
+    - name: wait-for-repairs-lock
+      steps:
+        - - name: no-repair-running
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: upgrade-approved-apply-run
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1568,10 +1571,32 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: wait-for-repairs
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
+            template: upgrade-approved-apply-run-slot
       synchronization:
         mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: upgrade-approved-apply-run-slot
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.apply.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: apply
+            template: upgrade-steps
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -220,6 +220,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -414,7 +417,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run create-database on this protected cluster, with the parameters of this run?
+            description: |-
+              Run create-database on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -462,7 +468,7 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: create-database
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
@@ -479,10 +485,10 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
-            template: create-database-gate-create-database-run
+            template: create-database-gate-plan-or-create-database-run
         - - name: approval
             template: create-database-gate-approved
-            when: '{{steps.create-database.outputs.parameters.asks-approval}} == true'
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - name: create-database-gate-approved
       retryStrategy:
         backoff:
@@ -493,9 +499,28 @@ spec:
       steps:
         - - name: request
             template: approval
-        - - name: approved
-            template: create-database-gate
-    - name: create-database-gate-create-database-run
+        - - name: queue
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: database
+                  value: '{{workflow.parameters.database}}'
+                - name: user
+                  value: '{{workflow.parameters.user}}'
+                - name: access
+                  value: '{{workflow.parameters.access}}'
+                - name: secret
+                  value: '{{workflow.parameters.secret}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: can-ask
+                  value: "true"
+            template: create-database-gate-approved-create-database-run
+        - - name: renew-approval
+            template: create-database-gate-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: create-database-gate-plan-or-create-database-run
       inputs:
         parameters:
           - name: cluster
@@ -509,7 +534,7 @@ spec:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.create-database.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -518,8 +543,8 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: create-database-gate-create-database-run-wait-for-repairs-lock
-        - - name: create-database
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
             arguments:
               parameters:
                 - name: cluster
@@ -536,11 +561,111 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: create-database-gate-create-database-run-slot
+            template: create-database-gate-plan-or-create-database-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: create-database-gate-create-database-run-lock
+    - name: create-database-gate-plan-or-create-database-run-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: database
+          - name: user
+          - name: access
+          - name: secret
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.plan-or-create-database.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: plan-or-create-database
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: database
+                  value: '{{inputs.parameters.database}}'
+                - name: user
+                  value: '{{inputs.parameters.user}}'
+                - name: access
+                  value: '{{inputs.parameters.access}}'
+                - name: secret
+                  value: '{{inputs.parameters.secret}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: create-database
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+    - name: wait-for-repairs-lock
+      steps:
+        - - name: no-repair-running
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: create-database-gate-approved-create-database-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: database
+          - name: user
+          - name: access
+          - name: secret
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: database
+                  value: '{{inputs.parameters.database}}'
+                - name: user
+                  value: '{{inputs.parameters.user}}'
+                - name: access
+                  value: '{{inputs.parameters.access}}'
+                - name: secret
+                  value: '{{inputs.parameters.secret}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: create-database-gate-approved-create-database-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: create-database-gate-approved-create-database-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -581,69 +706,10 @@ spec:
                   value: '{{inputs.parameters.can-ask}}'
             template: create-database
       synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: create-database-gate-create-database-run-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: database
-          - name: user
-          - name: access
-          - name: secret
-          - name: dry-run
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.create-database.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: create-database
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: database
-                  value: '{{inputs.parameters.database}}'
-                - name: user
-                  value: '{{inputs.parameters.user}}'
-                - name: access
-                  value: '{{inputs.parameters.access}}'
-                - name: secret
-                  value: '{{inputs.parameters.secret}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: create-database-gate-create-database-run-lock
-      synchronization:
         semaphores:
           - configMapKeyRef:
               name: tiphys-settings
               key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: wait-for-repairs
-      suspend:
-        duration: "0"
-    - name: create-database-gate-create-database-run-wait-for-repairs-lock
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -732,7 +732,7 @@ spec:
               default: ''
               path: /tmp/outputs/routers
           - name: storage
-            description: Volume size for deploy-cluster, or empty to let it choose.
+            description: Volume size for deploy-cluster.
             valueFrom:
               default: ''
               path: /tmp/outputs/storage
@@ -2495,11 +2495,11 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: standby
-            template: standby-standby-run
+        - - name: queue
+            template: standby-plan-or-apply-run
         - - name: approval
             template: standby-approved
-            when: '{{steps.standby.outputs.parameters.asks-approval}} == true'
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -2600,7 +2600,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run create-standby on this protected cluster, with the parameters of this run?
+            description: |-
+              Run create-standby on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -2727,6 +2730,9 @@ spec:
                   value: '{{workflow.parameters.like}}'
             template: create-standby
             when: '{{steps.plan-standby.outputs.parameters.asks-approval}} != true && ({{steps.plan-standby.outputs.parameters.go}} == true)'
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - name: standby-approved
       retryStrategy:
         backoff:
@@ -2737,14 +2743,17 @@ spec:
       steps:
         - - name: request
             template: approval
-        - - name: approved
-            template: standby
-    - name: standby-standby-run
+        - - name: queue
+            template: standby-approved-apply-run
+        - - name: renew-approval
+            template: standby-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: standby-plan-or-apply-run
       outputs:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.standby.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -2753,18 +2762,18 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: standby-standby-run-wait-for-repairs-lock
-        - - name: standby
-            template: standby-standby-run-slot
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
+            template: standby-plan-or-apply-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: standby-standby-run-lock
+    - name: standby-plan-or-apply-run-slot
       outputs:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.standby.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.plan-or-apply.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -2772,26 +2781,8 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: standby
+        - - name: plan-or-apply
             template: standby-steps
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: standby-standby-run-slot
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.standby.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: standby
-            template: standby-standby-run-lock
       synchronization:
         semaphores:
           - configMapKeyRef:
@@ -2800,7 +2791,19 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
-    - name: standby-standby-run-wait-for-repairs-lock
+    - name: wait-for-repairs-lock
+      steps:
+        - - name: no-repair-running
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: standby-approved-apply-run
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -2809,10 +2812,32 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: wait-for-repairs
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
+            template: standby-approved-apply-run-slot
       synchronization:
         mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: standby-approved-apply-run-slot
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.apply.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: apply
+            template: standby-steps
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
     - name: tiphys-notify-hook
       retryStrategy:
         backoff:

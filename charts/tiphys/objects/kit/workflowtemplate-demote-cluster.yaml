@@ -314,6 +314,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -545,6 +548,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -646,7 +652,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Change whether this cluster takes writes, as the output `summary` describes?
+            description: |-
+              Change whether this cluster takes writes, as described below?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -694,7 +703,7 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: demote-preflight
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
@@ -714,8 +723,8 @@ spec:
             template: demote-demote-preflight-run
         - - name: approval
             template: approval
-            when: '{{steps.demote-preflight.outputs.parameters.needs-approval}} == true'
-        - - name: demote-cluster
+            when: '{{steps.queue.outputs.parameters.needs-approval}} == true'
+        - - name: queue-before-demote-cluster
             arguments:
               parameters:
                 - name: cluster
@@ -731,7 +740,7 @@ spec:
                 - name: not-promoted
                   value: '{{workflow.parameters.not-promoted}}'
             template: demote-demote-cluster-run
-            when: '{{steps.demote-preflight.outputs.parameters.go}} == true'
+            when: '{{steps.queue.outputs.parameters.go}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -867,92 +876,11 @@ spec:
                   value: '{{inputs.parameters.not-promoted}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
-            template: demote-demote-preflight-run-lock
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: demote-demote-preflight-run-lock
-      inputs:
-        parameters:
-          - name: cluster
-          - name: to
-          - name: transaction-seconds
-          - name: accept
-          - name: reopen
-          - name: not-promoted
-          - name: dry-run
-      outputs:
-        parameters:
-          - name: go
-            valueFrom:
-              parameter: '{{steps.demote-preflight.outputs.parameters.go}}'
-          - name: needs-approval
-            valueFrom:
-              parameter: '{{steps.demote-preflight.outputs.parameters.needs-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: demote-preflight
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: to
-                  value: '{{inputs.parameters.to}}'
-                - name: transaction-seconds
-                  value: '{{inputs.parameters.transaction-seconds}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: reopen
-                  value: '{{inputs.parameters.reopen}}'
-                - name: not-promoted
-                  value: '{{inputs.parameters.not-promoted}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
             template: demote-preflight
       synchronization:
         mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: demote-demote-cluster-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: to
-          - name: transaction-seconds
-          - name: accept
-          - name: reopen
-          - name: not-promoted
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: demote-cluster
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: to
-                  value: '{{inputs.parameters.to}}'
-                - name: transaction-seconds
-                  value: '{{inputs.parameters.transaction-seconds}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: reopen
-                  value: '{{inputs.parameters.reopen}}'
-                - name: not-promoted
-                  value: '{{inputs.parameters.not-promoted}}'
-            template: demote-demote-cluster-run-lock
-      synchronization:
-        mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: demote-demote-cluster-run-lock
+    - name: demote-demote-cluster-run
       inputs:
         parameters:
           - name: cluster
@@ -986,7 +914,7 @@ spec:
             template: demote-cluster
       synchronization:
         mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -376,6 +376,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -575,7 +578,7 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: import-sql
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
@@ -596,10 +599,10 @@ spec:
                   value: '{{workflow.parameters.definer}}'
                 - name: can-ask
                   value: "true"
-            template: import-import-sql-run
+            template: import-plan-or-import-sql-run
         - - name: approval
             template: import-approved
-            when: '{{steps.import-sql.outputs.parameters.asks-approval}} == true'
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -700,7 +703,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run import-sql on this protected cluster, with the parameters of this run?
+            description: |-
+              Run import-sql on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -750,9 +756,32 @@ spec:
       steps:
         - - name: request
             template: approval
-        - - name: approved
-            template: import
-    - name: import-import-sql-run
+        - - name: queue
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: file
+                  value: '{{workflow.parameters.file}}'
+                - name: schema
+                  value: '{{workflow.parameters.schema}}'
+                - name: replace
+                  value: '{{workflow.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{workflow.parameters.invisible-key}}'
+                - name: parallel
+                  value: '{{workflow.parameters.parallel}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: definer
+                  value: '{{workflow.parameters.definer}}'
+                - name: can-ask
+                  value: "true"
+            template: import-approved-import-sql-run
+        - - name: renew-approval
+            template: import-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: import-plan-or-import-sql-run
       inputs:
         parameters:
           - name: cluster
@@ -768,7 +797,7 @@ spec:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.import-sql.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -777,8 +806,8 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: import-import-sql-run-wait-for-repairs-lock
-        - - name: import-sql
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
             arguments:
               parameters:
                 - name: cluster
@@ -799,11 +828,123 @@ spec:
                   value: '{{inputs.parameters.definer}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: import-import-sql-run-slot
+            template: import-plan-or-import-sql-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: import-import-sql-run-lock
+    - name: import-plan-or-import-sql-run-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: file
+          - name: schema
+          - name: replace
+          - name: invisible-key
+          - name: parallel
+          - name: dry-run
+          - name: definer
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.plan-or-import-sql.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: plan-or-import-sql
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: file
+                  value: '{{inputs.parameters.file}}'
+                - name: schema
+                  value: '{{inputs.parameters.schema}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: definer
+                  value: '{{inputs.parameters.definer}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: import-sql
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+    - name: wait-for-repairs-lock
+      steps:
+        - - name: no-repair-running
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: import-approved-import-sql-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: file
+          - name: schema
+          - name: replace
+          - name: invisible-key
+          - name: parallel
+          - name: dry-run
+          - name: definer
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: file
+                  value: '{{inputs.parameters.file}}'
+                - name: schema
+                  value: '{{inputs.parameters.schema}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: definer
+                  value: '{{inputs.parameters.definer}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: import-approved-import-sql-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: import-approved-import-sql-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -850,75 +991,10 @@ spec:
                   value: '{{inputs.parameters.can-ask}}'
             template: import-sql
       synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: import-import-sql-run-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: file
-          - name: schema
-          - name: replace
-          - name: invisible-key
-          - name: parallel
-          - name: dry-run
-          - name: definer
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.import-sql.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: import-sql
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: file
-                  value: '{{inputs.parameters.file}}'
-                - name: schema
-                  value: '{{inputs.parameters.schema}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: invisible-key
-                  value: '{{inputs.parameters.invisible-key}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: definer
-                  value: '{{inputs.parameters.definer}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: import-import-sql-run-lock
-      synchronization:
         semaphores:
           - configMapKeyRef:
               name: tiphys-settings
               key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: wait-for-repairs
-      suspend:
-        duration: "0"
-    - name: import-import-sql-run-wait-for-repairs-lock
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -251,6 +251,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: change-{{workflow.parameters.cluster}}
       timeout: "87600h"
     - metadata:
         annotations:
@@ -352,7 +355,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run load-sample-data on this protected cluster, with the parameters of this run?
+            description: |-
+              Run load-sample-data on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -400,7 +406,7 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: load-sample-data
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
@@ -417,10 +423,10 @@ spec:
                   value: '{{workflow.parameters.replace}}'
                 - name: can-ask
                   value: "true"
-            template: load-sample-data-gate-load-sample-data-run
+            template: load-sample-data-gate-plan-or-load-sample-data-run
         - - name: approval
             template: load-sample-data-gate-approved
-            when: '{{steps.load-sample-data.outputs.parameters.asks-approval}} == true'
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - name: load-sample-data-gate-approved
       retryStrategy:
         backoff:
@@ -431,9 +437,28 @@ spec:
       steps:
         - - name: request
             template: approval
-        - - name: approved
-            template: load-sample-data-gate
-    - name: load-sample-data-gate-load-sample-data-run
+        - - name: queue
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: rows
+                  value: '{{workflow.parameters.rows}}'
+                - name: schema
+                  value: '{{workflow.parameters.schema}}'
+                - name: seed
+                  value: '{{workflow.parameters.seed}}'
+                - name: parallel
+                  value: '{{workflow.parameters.parallel}}'
+                - name: replace
+                  value: '{{workflow.parameters.replace}}'
+                - name: can-ask
+                  value: "true"
+            template: load-sample-data-gate-approved-load-sample-data-run
+        - - name: renew-approval
+            template: load-sample-data-gate-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: load-sample-data-gate-plan-or-load-sample-data-run
       inputs:
         parameters:
           - name: cluster
@@ -447,7 +472,7 @@ spec:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.load-sample-data.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -456,8 +481,8 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: load-sample-data-gate-load-sample-data-run-wait-for-repairs-lock
-        - - name: load-sample-data
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
             arguments:
               parameters:
                 - name: cluster
@@ -474,11 +499,111 @@ spec:
                   value: '{{inputs.parameters.replace}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: load-sample-data-gate-load-sample-data-run-slot
+            template: load-sample-data-gate-plan-or-load-sample-data-run-slot
       synchronization:
         mutexes:
           - name: cluster-{{workflow.parameters.cluster}}
-    - name: load-sample-data-gate-load-sample-data-run-lock
+    - name: load-sample-data-gate-plan-or-load-sample-data-run-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: rows
+          - name: schema
+          - name: seed
+          - name: parallel
+          - name: replace
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.plan-or-load-sample-data.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: plan-or-load-sample-data
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: rows
+                  value: '{{inputs.parameters.rows}}'
+                - name: schema
+                  value: '{{inputs.parameters.schema}}'
+                - name: seed
+                  value: '{{inputs.parameters.seed}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: load-sample-data
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: max-concurrent-runs
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+    - name: wait-for-repairs-lock
+      steps:
+        - - name: no-repair-running
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: change-{{workflow.parameters.cluster}}
+    - name: load-sample-data-gate-approved-load-sample-data-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: rows
+          - name: schema
+          - name: seed
+          - name: parallel
+          - name: replace
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: rows
+                  value: '{{inputs.parameters.rows}}'
+                - name: schema
+                  value: '{{inputs.parameters.schema}}'
+                - name: seed
+                  value: '{{inputs.parameters.seed}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: load-sample-data-gate-approved-load-sample-data-run-slot
+      synchronization:
+        mutexes:
+          - name: cluster-{{workflow.parameters.cluster}}
+    - name: load-sample-data-gate-approved-load-sample-data-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -519,69 +644,10 @@ spec:
                   value: '{{inputs.parameters.can-ask}}'
             template: load-sample-data
       synchronization:
-        mutexes:
-          - name: change-{{workflow.parameters.cluster}}
-    - name: load-sample-data-gate-load-sample-data-run-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: rows
-          - name: schema
-          - name: seed
-          - name: parallel
-          - name: replace
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.load-sample-data.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: load-sample-data
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: rows
-                  value: '{{inputs.parameters.rows}}'
-                - name: schema
-                  value: '{{inputs.parameters.schema}}'
-                - name: seed
-                  value: '{{inputs.parameters.seed}}'
-                - name: parallel
-                  value: '{{inputs.parameters.parallel}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: load-sample-data-gate-load-sample-data-run-lock
-      synchronization:
         semaphores:
           - configMapKeyRef:
               name: tiphys-settings
               key: max-concurrent-runs
-    - name: wait-for-repairs
-      suspend:
-        duration: "0"
-    - name: load-sample-data-gate-load-sample-data-run-wait-for-repairs-lock
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
-      synchronization:
-        mutexes:
-          - name: change-{{workflow.parameters.cluster}}
     - name: tiphys-notify-hook
       retryStrategy:
         backoff:

@@ -398,6 +398,11 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -499,7 +504,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run migrate-in on this protected cluster, with the parameters of this run?
+            description: |-
+              Run migrate-in on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -547,7 +555,7 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: migrate-in
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
@@ -578,10 +586,10 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
-            template: migrate-in-gate-migrate-in-run
+            template: migrate-in-gate-plan-or-migrate-in-run
         - - name: approval
             template: migrate-in-gate-approved
-            when: '{{steps.migrate-in.outputs.parameters.asks-approval}} == true'
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - name: migrate-in-gate-approved
       retryStrategy:
         backoff:
@@ -592,9 +600,42 @@ spec:
       steps:
         - - name: request
             template: approval
-        - - name: approved
-            template: migrate-in-gate
-    - name: migrate-in-gate-migrate-in-run
+        - - name: queue
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: source
+                  value: '{{workflow.parameters.source}}'
+                - name: include
+                  value: '{{workflow.parameters.include}}'
+                - name: exclude
+                  value: '{{workflow.parameters.exclude}}'
+                - name: follow
+                  value: '{{workflow.parameters.follow}}'
+                - name: parallel
+                  value: '{{workflow.parameters.parallel}}'
+                - name: pause
+                  value: '{{workflow.parameters.pause}}'
+                - name: start-over
+                  value: '{{workflow.parameters.start-over}}'
+                - name: abandon
+                  value: '{{workflow.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: rehearse
+                  value: '{{workflow.parameters.rehearse}}'
+                - name: map-hosts
+                  value: '{{workflow.parameters.map-hosts}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: can-ask
+                  value: "true"
+            template: migrate-in-gate-approved-migrate-in-run
+        - - name: renew-approval
+            template: migrate-in-gate-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: migrate-in-gate-plan-or-migrate-in-run
       inputs:
         parameters:
           - name: cluster
@@ -615,7 +656,7 @@ spec:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.migrate-in.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.plan-or-migrate-in.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -623,7 +664,7 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: migrate-in
+        - - name: plan-or-migrate-in
             arguments:
               parameters:
                 - name: cluster
@@ -654,11 +695,11 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: migrate-in-gate-migrate-in-run-slot
+            template: migrate-in
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: migrate-in-gate-migrate-in-run-slot
+    - name: migrate-in-gate-approved-migrate-in-run
       inputs:
         parameters:
           - name: cluster
@@ -720,10 +761,8 @@ spec:
                   value: '{{inputs.parameters.can-ask}}'
             template: migrate-in
       synchronization:
-        semaphores:
-          - configMapKeyRef:
-              name: tiphys-settings
-              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
     - name: tiphys-notify-hook
       retryStrategy:
         backoff:

@@ -338,6 +338,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -601,6 +604,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -702,7 +708,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Open this standby for writes, with the losses that the output `summary` lists?
+            description: |-
+              Open this standby for writes, with the losses listed below?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -767,7 +776,7 @@ spec:
                   value: '{{workflow.parameters.before-gtid}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: promote-promote-preflight-run
+            template: promote-preflight
         - - name: approval
             template: approval
             when: '{{steps.promote-preflight.outputs.parameters.needs-approval}} == true'
@@ -786,7 +795,7 @@ spec:
                   value: '{{workflow.parameters.until}}'
                 - name: before-gtid
                   value: '{{workflow.parameters.before-gtid}}'
-            template: promote-promote-standby-run
+            template: promote-standby
             when: '{{steps.promote-preflight.outputs.parameters.go}} == true'
     - metadata:
         annotations:
@@ -881,87 +890,6 @@ spec:
               failed: true
             template: tiphys-notify
             when: '{{workflow.status}} != Succeeded'
-    - name: promote-promote-preflight-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: wait-seconds
-          - name: accept
-          - name: clients-stopped
-          - name: until
-          - name: before-gtid
-          - name: dry-run
-      outputs:
-        parameters:
-          - name: go
-            valueFrom:
-              parameter: '{{steps.promote-preflight.outputs.parameters.go}}'
-          - name: needs-approval
-            valueFrom:
-              parameter: '{{steps.promote-preflight.outputs.parameters.needs-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: promote-preflight
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: wait-seconds
-                  value: '{{inputs.parameters.wait-seconds}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: clients-stopped
-                  value: '{{inputs.parameters.clients-stopped}}'
-                - name: until
-                  value: '{{inputs.parameters.until}}'
-                - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-            template: promote-preflight
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: promote-promote-standby-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: wait-seconds
-          - name: accept
-          - name: clients-stopped
-          - name: until
-          - name: before-gtid
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: promote-standby
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: wait-seconds
-                  value: '{{inputs.parameters.wait-seconds}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: clients-stopped
-                  value: '{{inputs.parameters.clients-stopped}}'
-                - name: until
-                  value: '{{inputs.parameters.until}}'
-                - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
-            template: promote-standby
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -361,6 +361,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-recover-'' : ''recover-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -628,6 +631,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-recover-'' : ''recover-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -927,7 +933,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Recover the tables, as the output `plan` describes?
+            description: |-
+              Recover the tables, as described below?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -1015,7 +1024,7 @@ spec:
                   value: '{{workflow.parameters.replace}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: recover-recover-preflight-run
+            template: recover-preflight
         - - name: approval
             template: approval
             when: '{{steps.recover-preflight.outputs.parameters.needs-approval}} == true'
@@ -1040,113 +1049,8 @@ spec:
                   value: '{{workflow.parameters.replace}}'
                 - name: request
                   value: '{{steps.recover-preflight.outputs.parameters.request}}'
-            template: recover-recover-table-run
-            when: '{{steps.recover-preflight.outputs.parameters.go}} == true'
-    - name: recover-recover-preflight-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: tables
-          - name: until
-          - name: until-gtid
-          - name: before-gtid
-          - name: skip-gtid
-          - name: from-bucket
-          - name: from-namespace
-          - name: backup
-          - name: replace
-          - name: dry-run
-      outputs:
-        parameters:
-          - name: go
-            valueFrom:
-              parameter: '{{steps.recover-preflight.outputs.parameters.go}}'
-          - name: needs-approval
-            valueFrom:
-              parameter: '{{steps.recover-preflight.outputs.parameters.needs-approval}}'
-          - name: request
-            valueFrom:
-              parameter: '{{steps.recover-preflight.outputs.parameters.request}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: recover-preflight
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: tables
-                  value: '{{inputs.parameters.tables}}'
-                - name: until
-                  value: '{{inputs.parameters.until}}'
-                - name: until-gtid
-                  value: '{{inputs.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{inputs.parameters.skip-gtid}}'
-                - name: from-bucket
-                  value: '{{inputs.parameters.from-bucket}}'
-                - name: from-namespace
-                  value: '{{inputs.parameters.from-namespace}}'
-                - name: backup
-                  value: '{{inputs.parameters.backup}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-            template: recover-preflight
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-recover-'' : ''recover-''}}{{workflow.parameters.cluster}}'
-    - name: recover-recover-table-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: until
-          - name: until-gtid
-          - name: before-gtid
-          - name: skip-gtid
-          - name: from-bucket
-          - name: from-namespace
-          - name: replace
-          - name: request
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: recover-table
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: until
-                  value: '{{inputs.parameters.until}}'
-                - name: until-gtid
-                  value: '{{inputs.parameters.until-gtid}}'
-                - name: before-gtid
-                  value: '{{inputs.parameters.before-gtid}}'
-                - name: skip-gtid
-                  value: '{{inputs.parameters.skip-gtid}}'
-                - name: from-bucket
-                  value: '{{inputs.parameters.from-bucket}}'
-                - name: from-namespace
-                  value: '{{inputs.parameters.from-namespace}}'
-                - name: replace
-                  value: '{{inputs.parameters.replace}}'
-                - name: request
-                  value: '{{inputs.parameters.request}}'
             template: recover-table
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-recover-'' : ''recover-''}}{{workflow.parameters.cluster}}'
+            when: '{{steps.recover-preflight.outputs.parameters.go}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

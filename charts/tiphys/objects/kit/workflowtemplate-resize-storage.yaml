@@ -249,6 +249,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -443,7 +446,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run resize-storage on this protected cluster, with the parameters of this run?
+            description: |-
+              Run resize-storage on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -491,6 +497,43 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
+        - - name: plan-or-resize-storage
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: storage
+                  value: '{{workflow.parameters.storage}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: restart-after-seconds
+                  value: '{{workflow.parameters.restart-after-seconds}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
+                - name: can-ask
+                  value: "true"
+            template: resize-storage
+        - - name: approval
+            template: resize-storage-gate-approved
+            when: '{{steps.plan-or-resize-storage.outputs.parameters.asks-approval}} == true'
+    - name: resize-storage-gate-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
         - - name: resize-storage
             arguments:
               parameters:
@@ -514,74 +557,10 @@ spec:
                   value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: resize-storage-gate-resize-storage-run
-        - - name: approval
+            template: resize-storage
+        - - name: renew-approval
             template: resize-storage-gate-approved
             when: '{{steps.resize-storage.outputs.parameters.asks-approval}} == true'
-    - name: resize-storage-gate-approved
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: request
-            template: approval
-        - - name: approved
-            template: resize-storage-gate
-    - name: resize-storage-gate-resize-storage-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: storage
-          - name: timeout-seconds
-          - name: restart-after-seconds
-          - name: allow-outage
-          - name: dry-run
-          - name: transaction-seconds
-          - name: accept
-          - name: max-pause-seconds
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.resize-storage.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: resize-storage
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: storage
-                  value: '{{inputs.parameters.storage}}'
-                - name: timeout-seconds
-                  value: '{{inputs.parameters.timeout-seconds}}'
-                - name: restart-after-seconds
-                  value: '{{inputs.parameters.restart-after-seconds}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: transaction-seconds
-                  value: '{{inputs.parameters.transaction-seconds}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: max-pause-seconds
-                  value: '{{inputs.parameters.max-pause-seconds}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: resize-storage
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -331,6 +331,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -525,7 +528,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run rolling-restart on this protected cluster, with the parameters of this run?
+            description: |-
+              Run rolling-restart on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -573,7 +579,7 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: rolling-restart
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
@@ -602,10 +608,10 @@ spec:
                   value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: rolling-restart-gate-rolling-restart-run
+            template: rolling-restart-gate-plan-or-rolling-restart-run
         - - name: approval
             template: rolling-restart-gate-approved
-            when: '{{steps.rolling-restart.outputs.parameters.asks-approval}} == true'
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - name: rolling-restart-gate-approved
       retryStrategy:
         backoff:
@@ -616,9 +622,40 @@ spec:
       steps:
         - - name: request
             template: approval
-        - - name: approved
-            template: rolling-restart-gate
-    - name: rolling-restart-gate-rolling-restart-run
+        - - name: queue
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: method
+                  value: '{{workflow.parameters.method}}'
+                - name: since
+                  value: '{{workflow.parameters.since}}'
+                - name: member-timeout-seconds
+                  value: '{{workflow.parameters.member-timeout-seconds}}'
+                - name: measure
+                  value: '{{workflow.parameters.measure}}'
+                - name: app-url
+                  value: '{{workflow.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{workflow.parameters.app-verify-tls}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
+                - name: can-ask
+                  value: "true"
+            template: rolling-restart-gate-approved-rolling-restart-run
+        - - name: renew-approval
+            template: rolling-restart-gate-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: rolling-restart-gate-plan-or-rolling-restart-run
       inputs:
         parameters:
           - name: cluster
@@ -638,7 +675,7 @@ spec:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.rolling-restart.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -647,8 +684,8 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: rolling-restart-gate-rolling-restart-run-wait-for-repairs-lock
-        - - name: rolling-restart
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
             arguments:
               parameters:
                 - name: cluster
@@ -677,11 +714,147 @@ spec:
                   value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: rolling-restart-gate-rolling-restart-run-slot
+            template: rolling-restart-gate-plan-or-rolling-restart-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: rolling-restart-gate-rolling-restart-run-lock
+    - name: rolling-restart-gate-plan-or-rolling-restart-run-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: method
+          - name: since
+          - name: member-timeout-seconds
+          - name: measure
+          - name: app-url
+          - name: app-verify-tls
+          - name: allow-outage
+          - name: dry-run
+          - name: transaction-seconds
+          - name: accept
+          - name: max-pause-seconds
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.plan-or-rolling-restart.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: plan-or-rolling-restart
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: method
+                  value: '{{inputs.parameters.method}}'
+                - name: since
+                  value: '{{inputs.parameters.since}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: measure
+                  value: '{{inputs.parameters.measure}}'
+                - name: app-url
+                  value: '{{inputs.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{inputs.parameters.app-verify-tls}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: rolling-restart
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+    - name: wait-for-repairs-lock
+      steps:
+        - - name: no-repair-running
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: rolling-restart-gate-approved-rolling-restart-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: method
+          - name: since
+          - name: member-timeout-seconds
+          - name: measure
+          - name: app-url
+          - name: app-verify-tls
+          - name: allow-outage
+          - name: dry-run
+          - name: transaction-seconds
+          - name: accept
+          - name: max-pause-seconds
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: method
+                  value: '{{inputs.parameters.method}}'
+                - name: since
+                  value: '{{inputs.parameters.since}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: measure
+                  value: '{{inputs.parameters.measure}}'
+                - name: app-url
+                  value: '{{inputs.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{inputs.parameters.app-verify-tls}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: rolling-restart-gate-approved-rolling-restart-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: rolling-restart-gate-approved-rolling-restart-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -740,87 +913,10 @@ spec:
                   value: '{{inputs.parameters.can-ask}}'
             template: rolling-restart
       synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: rolling-restart-gate-rolling-restart-run-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: method
-          - name: since
-          - name: member-timeout-seconds
-          - name: measure
-          - name: app-url
-          - name: app-verify-tls
-          - name: allow-outage
-          - name: dry-run
-          - name: transaction-seconds
-          - name: accept
-          - name: max-pause-seconds
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.rolling-restart.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: rolling-restart
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: method
-                  value: '{{inputs.parameters.method}}'
-                - name: since
-                  value: '{{inputs.parameters.since}}'
-                - name: member-timeout-seconds
-                  value: '{{inputs.parameters.member-timeout-seconds}}'
-                - name: measure
-                  value: '{{inputs.parameters.measure}}'
-                - name: app-url
-                  value: '{{inputs.parameters.app-url}}'
-                - name: app-verify-tls
-                  value: '{{inputs.parameters.app-verify-tls}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: transaction-seconds
-                  value: '{{inputs.parameters.transaction-seconds}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: max-pause-seconds
-                  value: '{{inputs.parameters.max-pause-seconds}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: rolling-restart-gate-rolling-restart-run-lock
-      synchronization:
         semaphores:
           - configMapKeyRef:
               name: tiphys-settings
               key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: wait-for-repairs
-      suspend:
-        duration: "0"
-    - name: rolling-restart-gate-rolling-restart-run-wait-for-repairs-lock
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -241,6 +241,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -435,7 +438,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run rotate-credentials on this protected cluster, with the parameters of this run?
+            description: |-
+              Run rotate-credentials on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -483,6 +489,41 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
+        - - name: plan-or-rotate-credentials
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: accounts
+                  value: '{{workflow.parameters.accounts}}'
+                - name: discard-old
+                  value: '{{workflow.parameters.discard-old}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: trust
+                  value: '{{workflow.parameters.trust}}'
+                - name: secret
+                  value: '{{workflow.parameters.secret}}'
+                - name: can-ask
+                  value: "true"
+            template: rotate-credentials
+        - - name: approval
+            template: rotate-credentials-gate-approved
+            when: '{{steps.plan-or-rotate-credentials.outputs.parameters.asks-approval}} == true'
+    - name: rotate-credentials-gate-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
         - - name: rotate-credentials
             arguments:
               parameters:
@@ -504,71 +545,10 @@ spec:
                   value: '{{workflow.parameters.secret}}'
                 - name: can-ask
                   value: "true"
-            template: rotate-credentials-gate-rotate-credentials-run
-        - - name: approval
+            template: rotate-credentials
+        - - name: renew-approval
             template: rotate-credentials-gate-approved
             when: '{{steps.rotate-credentials.outputs.parameters.asks-approval}} == true'
-    - name: rotate-credentials-gate-approved
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: request
-            template: approval
-        - - name: approved
-            template: rotate-credentials-gate
-    - name: rotate-credentials-gate-rotate-credentials-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: accounts
-          - name: discard-old
-          - name: allow-outage
-          - name: timeout-seconds
-          - name: dry-run
-          - name: trust
-          - name: secret
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.rotate-credentials.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: rotate-credentials
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: accounts
-                  value: '{{inputs.parameters.accounts}}'
-                - name: discard-old
-                  value: '{{inputs.parameters.discard-old}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: timeout-seconds
-                  value: '{{inputs.parameters.timeout-seconds}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: trust
-                  value: '{{inputs.parameters.trust}}'
-                - name: secret
-                  value: '{{inputs.parameters.secret}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: rotate-credentials
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -283,6 +283,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -357,6 +360,43 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "5m"
+    - name: scale-cluster-gate
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: queue
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: servers
+                  value: '{{workflow.parameters.servers}}'
+                - name: routers
+                  value: '{{workflow.parameters.routers}}'
+                - name: delete-claims
+                  value: '{{workflow.parameters.delete-claims}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
+                - name: can-ask
+                  value: "true"
+            template: scale-cluster-gate-plan-or-scale-cluster-run
+        - - name: approval
+            template: scale-cluster-gate-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - name: afterwards
       steps:
         - - name: roll-back
@@ -477,7 +517,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run scale-cluster on this protected cluster, with the parameters of this run?
+            description: |-
+              Run scale-cluster on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -517,7 +560,7 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: scale-cluster-gate
+    - name: scale-cluster-gate-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -525,7 +568,9 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: scale-cluster
+        - - name: request
+            template: approval
+        - - name: queue
             arguments:
               parameters:
                 - name: cluster
@@ -550,23 +595,11 @@ spec:
                   value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: scale-cluster-gate-scale-cluster-run
-        - - name: approval
+            template: scale-cluster-gate-approved-scale-cluster-run
+        - - name: renew-approval
             template: scale-cluster-gate-approved
-            when: '{{steps.scale-cluster.outputs.parameters.asks-approval}} == true'
-    - name: scale-cluster-gate-approved
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: request
-            template: approval
-        - - name: approved
-            template: scale-cluster-gate
-    - name: scale-cluster-gate-scale-cluster-run
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: scale-cluster-gate-plan-or-scale-cluster-run
       inputs:
         parameters:
           - name: cluster
@@ -584,7 +617,7 @@ spec:
         parameters:
           - name: asks-approval
             valueFrom:
-              parameter: '{{steps.scale-cluster.outputs.parameters.asks-approval}}'
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -593,8 +626,8 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: scale-cluster-gate-scale-cluster-run-wait-for-repairs-lock
-        - - name: scale-cluster
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
             arguments:
               parameters:
                 - name: cluster
@@ -619,11 +652,135 @@ spec:
                   value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: scale-cluster-gate-scale-cluster-run-slot
+            template: scale-cluster-gate-plan-or-scale-cluster-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: scale-cluster-gate-scale-cluster-run-lock
+    - name: scale-cluster-gate-plan-or-scale-cluster-run-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: servers
+          - name: routers
+          - name: delete-claims
+          - name: allow-outage
+          - name: dry-run
+          - name: timeout-seconds
+          - name: transaction-seconds
+          - name: accept
+          - name: max-pause-seconds
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.plan-or-scale-cluster.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: plan-or-scale-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: delete-claims
+                  value: '{{inputs.parameters.delete-claims}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: scale-cluster
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+    - name: wait-for-repairs-lock
+      steps:
+        - - name: no-repair-running
+            template: wait-for-repairs
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: scale-cluster-gate-approved-scale-cluster-run
+      inputs:
+        parameters:
+          - name: cluster
+          - name: servers
+          - name: routers
+          - name: delete-claims
+          - name: allow-outage
+          - name: dry-run
+          - name: timeout-seconds
+          - name: transaction-seconds
+          - name: accept
+          - name: max-pause-seconds
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.wait-for-slot.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs-lock
+        - - name: wait-for-slot
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: delete-claims
+                  value: '{{inputs.parameters.delete-claims}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: transaction-seconds
+                  value: '{{inputs.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{inputs.parameters.max-pause-seconds}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: scale-cluster-gate-approved-scale-cluster-run-slot
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
+    - name: scale-cluster-gate-approved-scale-cluster-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -676,81 +833,10 @@ spec:
                   value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster
       synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: scale-cluster-gate-scale-cluster-run-slot
-      inputs:
-        parameters:
-          - name: cluster
-          - name: servers
-          - name: routers
-          - name: delete-claims
-          - name: allow-outage
-          - name: dry-run
-          - name: timeout-seconds
-          - name: transaction-seconds
-          - name: accept
-          - name: max-pause-seconds
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.scale-cluster.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: scale-cluster
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: servers
-                  value: '{{inputs.parameters.servers}}'
-                - name: routers
-                  value: '{{inputs.parameters.routers}}'
-                - name: delete-claims
-                  value: '{{inputs.parameters.delete-claims}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: timeout-seconds
-                  value: '{{inputs.parameters.timeout-seconds}}'
-                - name: transaction-seconds
-                  value: '{{inputs.parameters.transaction-seconds}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: max-pause-seconds
-                  value: '{{inputs.parameters.max-pause-seconds}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: scale-cluster-gate-scale-cluster-run-lock
-      synchronization:
         semaphores:
           - configMapKeyRef:
               name: tiphys-settings
               key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
-    - name: wait-for-repairs
-      suspend:
-        duration: "0"
-    - name: scale-cluster-gate-scale-cluster-run-wait-for-repairs-lock
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -292,6 +292,9 @@ spec:
         expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
     - metadata:
         annotations:
@@ -486,7 +489,10 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Run set-resources on this protected cluster, with the parameters of this run?
+            description: |-
+              Run set-resources on this protected cluster, with the parameters of this run?
+
+              {{=replace(replace((workflow.outputs?.parameters?.plan ?? '') != '' ? (workflow.outputs?.parameters?.plan ?? '') : (workflow.outputs?.parameters?.summary ?? ''), '*', '&#42;'), '[', '&#91;')}}
             enum:
               - "YES"
               - "NO"
@@ -534,6 +540,51 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
+        - - name: plan-or-set-resources
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: buffer-pool
+                  value: '{{workflow.parameters.buffer-pool}}'
+                - name: pending-timeout-seconds
+                  value: '{{workflow.parameters.pending-timeout-seconds}}'
+                - name: member-timeout-seconds
+                  value: '{{workflow.parameters.member-timeout-seconds}}'
+                - name: measure
+                  value: '{{workflow.parameters.measure}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: sync-paused
+                  value: '{{workflow.parameters.sync-paused}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
+                - name: can-ask
+                  value: "true"
+            template: set-resources
+        - - name: approval
+            template: set-resources-gate-approved
+            when: '{{steps.plan-or-set-resources.outputs.parameters.asks-approval}} == true'
+    - name: set-resources-gate-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
         - - name: set-resources
             arguments:
               parameters:
@@ -565,86 +616,10 @@ spec:
                   value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: set-resources-gate-set-resources-run
-        - - name: approval
+            template: set-resources
+        - - name: renew-approval
             template: set-resources-gate-approved
             when: '{{steps.set-resources.outputs.parameters.asks-approval}} == true'
-    - name: set-resources-gate-approved
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: request
-            template: approval
-        - - name: approved
-            template: set-resources-gate
-    - name: set-resources-gate-set-resources-run
-      inputs:
-        parameters:
-          - name: cluster
-          - name: cpu
-          - name: memory
-          - name: buffer-pool
-          - name: pending-timeout-seconds
-          - name: member-timeout-seconds
-          - name: measure
-          - name: allow-outage
-          - name: dry-run
-          - name: sync-paused
-          - name: transaction-seconds
-          - name: accept
-          - name: max-pause-seconds
-          - name: can-ask
-      outputs:
-        parameters:
-          - name: asks-approval
-            valueFrom:
-              parameter: '{{steps.set-resources.outputs.parameters.asks-approval}}'
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: set-resources
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{inputs.parameters.cluster}}'
-                - name: cpu
-                  value: '{{inputs.parameters.cpu}}'
-                - name: memory
-                  value: '{{inputs.parameters.memory}}'
-                - name: buffer-pool
-                  value: '{{inputs.parameters.buffer-pool}}'
-                - name: pending-timeout-seconds
-                  value: '{{inputs.parameters.pending-timeout-seconds}}'
-                - name: member-timeout-seconds
-                  value: '{{inputs.parameters.member-timeout-seconds}}'
-                - name: measure
-                  value: '{{inputs.parameters.measure}}'
-                - name: allow-outage
-                  value: '{{inputs.parameters.allow-outage}}'
-                - name: dry-run
-                  value: '{{inputs.parameters.dry-run}}'
-                - name: sync-paused
-                  value: '{{inputs.parameters.sync-paused}}'
-                - name: transaction-seconds
-                  value: '{{inputs.parameters.transaction-seconds}}'
-                - name: accept
-                  value: '{{inputs.parameters.accept}}'
-                - name: max-pause-seconds
-                  value: '{{inputs.parameters.max-pause-seconds}}'
-                - name: can-ask
-                  value: '{{inputs.parameters.can-ask}}'
-            template: set-resources
-      synchronization:
-        mutexes:
-          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
