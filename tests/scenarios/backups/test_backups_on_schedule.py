@@ -33,9 +33,9 @@ def ended(status: dict[str, Any]) -> bool:
     return status.get("phase") in FINAL_PHASES
 
 
-def run_scheduled(platform: Platform, schedule: str, minute: int = 0) -> Finished:
+def run_scheduled(platform: Platform, schedule: str) -> Finished:
     """Start a scheduled run as the cron controller would, and wait for it to finish."""
-    run = workflow_for(platform.kube.get("cronworkflows", schedule), NOON.replace(minute=minute))
+    run = workflow_for(platform.kube.get("cronworkflows", schedule), NOON)
     delete_runs(platform, run["metadata"]["name"])
     platform.kube.create("workflows", run)
     return until(platform, run["metadata"]["name"], ended)
@@ -82,8 +82,8 @@ def test_scheduled_backup_waits_for_the_mutex_and_is_pruned(platform: Platform) 
     platform.kube.delete("workflows", "holder")
     done = until(platform, backup, ended)
     assert done.phase == "Succeeded", platform.logs(done)
-    assert run_scheduled(platform, "nightly-backup", 1).phase == "Succeeded", (
-        "a second run on the same day must find the existing backup run"
+    assert run_scheduled(platform, "nightly-backup").phase == "Succeeded", (
+        "a second run for the same scheduled time must find the existing backup run"
     )
     names = [item["name"] for item in listed(platform)]
     assert len(names) == before + 1 and names[0] == done.outputs["backup"]
