@@ -9,6 +9,7 @@ from tests.help.scenarios.platform_run import wait_for
 
 WITHOUT_DIALOGS = {f"{name}_MODAL": "false" for name in ("FEEDBACK", "FIRST_TIME_USER", "NEW_VERSION")}
 CONFIRM = "//button[@qe-id='argo-popup-ok-button']"
+QUESTION_MARK = "//*[contains(@class, 'popup-container')]//i[contains(@class, 'question')]"
 
 
 @contextmanager

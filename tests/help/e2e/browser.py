@@ -37,6 +37,11 @@ class Browser:
 
         wait_for(is_clicked, f"{xpath} to be clickable", 60)
 
+    def hover(self, xpath):
+        element = self.send("element", using="xpath", value=xpath)
+        move = {"type": "pointerMove", "origin": element, "x": 0, "y": 0}
+        self.send("actions", actions=[{"type": "pointer", "id": "mouse", "actions": [move]}])
+
     def save_screenshot(self, file):
         file.write_bytes(base64.b64decode(requests.get(f"{self._session}/screenshot", timeout=120).json()["value"]))
 

@@ -7,7 +7,7 @@ import pytest
 from steps.clients.kube.workflows import nodes_of
 from steps.core.submission import form_url, submit
 from tests.help import PROJECT
-from tests.help.e2e.argo_ui import CONFIRM, argo_ui, choose, fill_approval
+from tests.help.e2e.argo_ui import CONFIRM, QUESTION_MARK, argo_ui, choose, fill_approval
 from tests.scenarios.conformance.busy_cases import primary
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.variation, pytest.mark.timeout(2400)]
@@ -47,6 +47,8 @@ def test_follow_a_link_submit_and_approve(ui, runs, platform, subject, options):
     choose(browser, "dry-run", "false")
     name = platform.next_run("switch-primary", lambda: browser.click(SUBMIT))
     fill_approval(browser, url, platform, name)
+    browser.hover(QUESTION_MARK)
+    browser.wait_for_text(f"to {target}")
     browser.save_screenshot(options.results / "ui-approve.png")
     browser.click(CONFIRM)
     assert platform.ended(name).phase == "Succeeded" and primary(subject) == [target]
