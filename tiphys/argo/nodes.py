@@ -124,6 +124,8 @@ def _row(workflow: Object, nodes: dict[str, Object], node: Object, depth: int, n
     if attempts := _attempts(nodes, node):
         tries = len(attempts)
         last = next((nodes[key] for key in reversed(attempts) if key in nodes), node)
+        if phase == "Pending" and not workflows.is_pending(node):
+            phase = "Running"
     if last.get("type") == "Suspend" and last.get("phase") == "Running":
         phase = "Suspended"
     message = str(node.get("message") or (last.get("message") if phase not in ("Succeeded",) else "") or "")

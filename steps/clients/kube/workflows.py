@@ -81,6 +81,13 @@ def lock_wait_message(workflow: Object) -> str:
     return next((str(node.get("message") or "") for node in nodes_of(workflow).values() if _waits_for_lock(node)), "")
 
 
+def is_pending(node: Object) -> bool:
+    """Return whether a node has yet to start. A Retry node that had to wait for a lock stays Pending while it runs."""
+    if node.get("type") == "Retry":
+        return _waits_for_lock(node)
+    return node.get("phase") == "Pending"
+
+
 def _waits_for_lock(node: Object) -> bool:
     return node.get("phase") == "Pending" and bool((node.get("synchronizationStatus") or {}).get("waiting"))
 

@@ -12,7 +12,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from steps.clients.kube.workflows import OVER, nodes_of, suspended_nodes
+from steps.clients.kube.workflows import OVER, is_pending, nodes_of, suspended_nodes
 from steps.cluster.model.policy.auto_repair import AUTO_REPAIR
 from steps.core.errors import FoundCritical
 from steps.core.runbook import is_endless
@@ -244,7 +244,7 @@ class Rules:
         waits = sorted(
             (str(node.get("startedAt") or run.created), str(node.get("message") or "Its pod has not started."))
             for node in nodes_of(run.workflow).values()
-            if node.get("phase") == "Pending"
+            if is_pending(node)
         )
         if not run.nodes and run.phase in ("", "Pending"):
             waits = [(run.created, str(run.status.get("message") or "Argo's controller has not started the run."))]

@@ -207,6 +207,13 @@ def test_pending_runs_are_reported_once_after_their_limit(phase, node, message, 
     assert namespace.sweep(limit + 10, workflow("p0", "Running")) == ["backup on demo is no longer pending"]
 
 
+@pytest.mark.parametrize("waits", [False, True])
+def test_retry_node_is_stuck_only_until_it_has_its_lock(waits):
+    lock = {"synchronizationStatus": {"waiting": "tiphys/Mutex/cluster-demo"}} if waits else {}
+    run = workflow("run", "Running", node={"type": "Retry", "phase": "Pending", **lock})
+    assert bool(Namespace().sweep(600, run)) == waits
+
+
 def test_notify_pod_that_cannot_be_scheduled_is_reported():
     node = {"templateName": "tiphys-notify", "phase": "Pending", "message": "Unschedulable: 0/3 nodes are available"}
     namespace, run = Namespace(), workflow("run", "Running", node=node)

@@ -131,3 +131,10 @@ def test_warnings_and_the_plan_of_an_approval_are_printed_once(capsys):
         return text.count("Warning: Mind [this].\n"), text.count("This would restart demo-1.\n")
 
     assert [printed("Pod"), printed("Suspend")] == [(1, 0), (0, 1)]
+
+
+def test_step_that_had_to_wait_for_a_lock_is_shown_as_running():
+    retry = {"id": "r", "displayName": "restore", "type": "Retry", "phase": "Pending", "children": ["a"]}
+    attempt = {"id": "a", "name": "run.restore(0)", "displayName": "restore(0)", "type": "Pod", "phase": "Running"}
+    run = {"metadata": {"name": "run"}, "spec": {}, "status": {"nodes": {"r": retry, "a": attempt}}}
+    assert [(row.name, row.phase) for row in rows(run)] == [("restore", "Running")]
