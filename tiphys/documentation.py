@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Iterable, Iterator
 from importlib.resources import files
 from typing import Any
@@ -44,7 +45,18 @@ Start a runbook with `tiphys submit NAME -p parameter=value --wait`, from the Ar
 [reports](reports.md) for verdicts and exit codes.
 
 Each runbook's page shows the [nodes](argo-ui.md#read-the-graph) of a run. Those in brackets run only if needed.
+The pages omit two outputs: every runbook has [`next`](advice.md#the-output-next), and a run that needed an approval has
+its time in `approved-at`.
 """
+_COMMON_OUTPUTS = ("next", "approved-at")
+
+_COMMANDS_HEAD = """\
+# Command reference
+
+Every command has `--help`. Those with `--namespace` also take
+[`--kubeconfig` and `--context`](commands.md#where-a-command-acts).
+"""
+_COMMON_OPTIONS = ("kubeconfig", "context")
 
 _RULES = """\
 ## Rules
@@ -93,12 +105,16 @@ def reference_pages(manifests: list[dict[str, Any]]) -> dict[str, str]:
         PAGE: runbooks_page(manifests),
         **{f"{RUNBOOK_PAGES}/{each['metadata']['name']}.md": runbook_page(each) for each in templates},
         "../../docs/log-events.md": _MARK + _LOG + rows,
-        "../../docs/cli.md": f"{_MARK}# Command reference\n\n{commands}",
+        "../../docs/cli.md": f"{_MARK}{_COMMANDS_HEAD}\n{commands}",
     }
 
 
 def _command_sections(context: click.Context) -> Iterator[str]:
-    yield f"## {context.command_path}\n\n```text\n{context.get_help()}\n```\n"
+    shown = copy.copy(context.command)
+    if context.parent:
+        shown.params = [each for each in shown.params if each.name not in _COMMON_OPTIONS]
+        shown.add_help_option = False
+    yield f"## {context.command_path}\n\n```text\n{shown.get_help(context)}\n```\n"
     if isinstance(group := context.command, click.Group):
         for name in group.list_commands(context):
             if (command := group.get_command(context, name)) and not command.hidden:
@@ -206,6 +222,7 @@ def runbook_page(manifest: dict[str, Any]) -> str:
         lines.append("")
     outputs = [p for t in spec["templates"] for p in t.get("outputs", {}).get("parameters", []) if "globalName" in p]
     outputs = [p for p in outputs if not p["globalName"].startswith(INTERNAL_PREFIX)]
+    outputs = [p for p in outputs if p["globalName"] not in _COMMON_OUTPUTS]
     if outputs:
         lines += ["| output (`status.outputs.parameters`) | meaning |", "| --- | --- |"]
         # If several steps write the same output, the last step's description is used.
