@@ -43,16 +43,16 @@ def bucket_of(cluster: Cluster, endpoint: str | None = None) -> Iterator[Bucket]
 
 
 @contextmanager
-def reports_bucket(cluster: Cluster) -> Iterator[Bucket]:
+def reports_bucket(cluster: Cluster, endpoint: str | None = None) -> Iterator[Bucket]:
     """Yield the folder of the runs, with the key of `REPORTS_SECRET` if the user has it, or else the steps' key."""
     try:
         values = cluster.secret(REPORTS_SECRET)
     except (Forbidden, NotFound):
         name = SECRET
-        settings = settings_of(cluster)
+        settings = settings_of(cluster, endpoint)
     else:
         name = REPORTS_SECRET
-        settings = settings_from(cluster, name, values)
+        settings = settings_from(cluster, name, values, endpoint)
     try:
         # `open_bucket` lists the prefix, and the key for reports may list only this folder.
         with open_bucket(replace(settings, prefix=f"{settings.prefix}runs/")) as bucket:

@@ -12,7 +12,7 @@ import click
 
 from tiphys.clients.cluster import Cluster
 from tiphys.commands.location import location_options
-from tiphys.commands.runs import cluster_options
+from tiphys.commands.runs import cluster_options, endpoint_option
 from tiphys.doctor.findings import terminal_width
 from tiphys.errors import NotFound, ToolError
 from tiphys.runs.labelled_lines import fitted
@@ -32,9 +32,6 @@ _output = click.option(
     default="table",
     show_default=True,
     help="Output format.",
-)
-endpoint_option = click.option(
-    "--endpoint", metavar="URL", help="S3 endpoint to use from this machine. [default: from the Secret]"
 )
 
 

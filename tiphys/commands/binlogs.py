@@ -15,9 +15,8 @@ from steps.core.text import counted
 from tiphys.binlogs.text import wrap
 from tiphys.binlogs.window import DEFAULT_WINDOW, parse_window
 from tiphys.clients.cluster import Cluster
-from tiphys.commands.backups import endpoint_option
 from tiphys.commands.location import location_options
-from tiphys.commands.runs import cluster_options
+from tiphys.commands.runs import cluster_options, endpoint_option
 from tiphys.errors import ToolError
 
 if TYPE_CHECKING:

@@ -10,8 +10,7 @@ import click
 
 from tiphys.clients.cluster import Cluster
 from tiphys.commands import completion
-from tiphys.commands.backups import endpoint_option
-from tiphys.commands.runs import cluster_options
+from tiphys.commands.runs import cluster_options, endpoint_option
 from tiphys.errors import NotFound, ToolError
 
 

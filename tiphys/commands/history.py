@@ -8,8 +8,7 @@ from dataclasses import asdict
 import click
 
 from tiphys.clients.cluster import Cluster
-from tiphys.commands.backups import endpoint_option
-from tiphys.commands.runs import cluster_options
+from tiphys.commands.runs import cluster_options, endpoint_option
 from tiphys.errors import ToolError
 
 

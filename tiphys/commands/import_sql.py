@@ -11,8 +11,7 @@ from steps.clients.kube.workflows import instance_labels
 from steps.core.terminal import unescaped
 from tiphys.argo.arguments import workflow
 from tiphys.clients.cluster import Cluster
-from tiphys.commands.backups import endpoint_option
-from tiphys.commands.runs import checked_values, cluster_options, wait
+from tiphys.commands.runs import checked_values, cluster_options, endpoint_option, wait
 from tiphys.errors import ToolError
 
 TEMPLATE = "import-sql"

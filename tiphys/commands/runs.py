@@ -34,6 +34,10 @@ TOKEN_SECRET = "tiphys-webhook"
 KEY = re.compile(r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?")
 NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
+endpoint_option = click.option(
+    "--endpoint", metavar="URL", help="S3 endpoint to use from this machine. [default: from the Secret]"
+)
+
 
 def cluster_options(function: Callable[..., Any]) -> Callable[..., Any]:
     """Add the options that select a Kubernetes cluster, and pass the command a `cluster` argument."""
@@ -334,8 +338,17 @@ def logs(cluster: Cluster, name: str, following: bool, step: str | None, raw: bo
     "--html", type=click.Path(dir_okay=False, path_type=Path), help="Also write the HTML report to this file."
 )
 @click.option("--open", "show", is_flag=True, help="Open the HTML report in a browser.")
+@endpoint_option
 @cluster_options
-def report(cluster: Cluster, name: str, out: Path | None, as_json: bool, html: Path | None, show: bool) -> None:
+def report(
+    cluster: Cluster,
+    name: str,
+    out: Path | None,
+    as_json: bool,
+    html: Path | None,
+    show: bool,
+    endpoint: str | None = None,
+) -> None:
     """Download the report of run NAME."""
     import shutil
 
@@ -343,7 +356,7 @@ def report(cluster: Cluster, name: str, out: Path | None, as_json: bool, html: P
 
     name = keys.resolve_name(cluster, name)
     run = cluster.workflow(name)
-    paths = {path.name: path for path in fetch(cluster, run, out or Path("out") / name)}
+    paths = {path.name: path for path in fetch(cluster, run, out or Path("out") / name, endpoint)}
     if as_json:
         click.echo(_find_file(paths, "report.json").read_text())
         return

@@ -56,7 +56,7 @@ def written(option: str) -> Iterator[None]:
         ) from error
 
 
-def fetch(cluster: Cluster, workflow: Object, folder: Path) -> list[Path]:
+def fetch(cluster: Cluster, workflow: Object, folder: Path, endpoint: str | None = None) -> list[Path]:
     """Download a run's report into a folder, and return the files.
 
     Raises:
@@ -69,7 +69,7 @@ def fetch(cluster: Cluster, workflow: Object, folder: Path) -> list[Path]:
         hint = f"it is {phase}; see `tiphys logs {name} -n {cluster.namespace}`"
         raise ToolError(f"run {name} has no report: {hint}")
     paths = []
-    with reports_bucket(cluster) as bucket, written("--out"):
+    with reports_bucket(cluster, endpoint) as bucket, written("--out"):
         folder.mkdir(parents=True, exist_ok=True)
         for artifact in report_artifacts:
             path = folder / artifact.file

@@ -2,6 +2,7 @@
 
 import json
 import re
+import socket
 import subprocess
 from contextlib import closing
 
@@ -88,16 +89,32 @@ def assert_denied(request, *arguments):
     assert is_denied(caught.value), arguments
 
 
-@pytest.mark.parametrize("prefix", ["", "orders/"])
-def test_developer_reads_a_report(own_api, team, bucket, environment, tmp_path, prefix):
-    apply_policy(bucket, prefix)
-    team.create(named("v1", "ConfigMap", "tiphys-settings", data={"s3-prefix": prefix}))
+def add_run_with_report(team, bucket, prefix=""):
     for file in FILES:
         bucket.put(f"{prefix}{FOLDER}/{file}", file.encode())
     artifacts = [{"name": file, "s3": {"key": f"{prefix}{FOLDER}/{file}"}} for file in FILES[:2]]
     run = finished_run("check-cluster", {}) | named("argoproj.io/v1alpha1", "Workflow", "done")
     run["status"]["nodes"] = {"a": {"id": "a", "name": "a", "outputs": {"artifacts": artifacts}}}
     team.create(run)
+
+
+@pytest.mark.parametrize("secret", ["tiphys-s3", "tiphys-reports"])
+def test_advised_endpoint_replaces_an_unreachable_one(team, bucket, environment, tmp_path, secret):
+    add_run_with_report(team, bucket)
+    team.delete(named("v1", "Secret", "tiphys-s3"))
+    with socket.socket() as unserved:
+        unserved.bind(("127.0.0.1", 0))
+        team.create(s3_secret(secret, environment | {"S3_ENDPOINT": f"http://127.0.0.1:{unserved.getsockname()[1]}"}))
+        assert "add --endpoint" in tiphys("report done -n orders", code=1)
+        tiphys(f"report done -n orders --endpoint {environment['S3_ENDPOINT']}")
+    assert (tmp_path / "out/done/report.html").read_text() == "report.html"
+
+
+@pytest.mark.parametrize("prefix", ["", "orders/"])
+def test_developer_reads_a_report(own_api, team, bucket, environment, tmp_path, prefix):
+    apply_policy(bucket, prefix)
+    team.create(named("v1", "ConfigMap", "tiphys-settings", data={"s3-prefix": prefix}))
+    add_run_with_report(team, bucket, prefix)
     objects = pack.load(pack.InstallOptions(delegation=True), "orders").objects
 
     with acting_as(own_api, "dev", [*objects, BINDING], "orders"):
