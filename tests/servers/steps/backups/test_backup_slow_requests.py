@@ -55,6 +55,8 @@ def original(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch, clone_server(folder, SOURCE) as server:
         patch.setenv(*next(iter(KEY.items())))
         fill(SOURCE, "shop.orders", 50)
+        # Write the pages to the file, so that the clone sends the rows in its file copy, where the hangs are.
+        sql(SOURCE, "FLUSH TABLES shop.orders FOR EXPORT")
         yield server
 
 
