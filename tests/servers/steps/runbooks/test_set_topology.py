@@ -448,7 +448,7 @@ def test_unready_pod_blocks_only_the_switch_to_multi_primary(kube: Kube) -> None
 def test_pending_operator_work_blocks_only_the_switch_to_multi_primary(
     kube: Kube, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(waiting.read_settled_cluster, "__kwdefaults__", {"seconds": 0.0})
+    monkeypatch.setitem(waiting.read_settled_cluster.__kwdefaults__, "seconds", 0.0)
     kube.annotate("pods", "demo-1", {CREATION_ANNOTATION: "{}"})
     try:
         with pytest.raises(Refused, match="the operator has not finished setting up demo-1"):
