@@ -33,9 +33,7 @@
   {{- else if eq $kind "EventBus" }}
     {{- include "tiphys.pods" (list $values .object.spec.jetstream "metadata") }}
     {{- include "tiphys.bus" (list $values .object.spec.jetstream) }}
-    {{- if .root.Capabilities.APIVersions.Has "argoproj.io/v1alpha1/EventBus" }}
-      {{- include "tiphys.keepStreamConfig" (list .root.Release.Namespace .object) }}
-    {{- end }}
+    {{- include "tiphys.keepStreamConfig" . }}
   {{- else if has $kind (list "EventSource" "Sensor") }}
     {{- include "tiphys.pods" (list $values .object.spec.template "metadata") }}
     {{- include "tiphys.container" (list $values .object.spec.template.container "events") }}

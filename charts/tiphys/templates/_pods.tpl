@@ -129,16 +129,3 @@
     {{- $_ := set $bus "affinity" (dict "podAntiAffinity" $rules) }}
   {{- end }}
 {{- end }}
-
-{{- /*
-Arguments: the namespace and the EventBus. The validating webhook of Argo Events rejects any change of streamConfig, and
-an existing stream ignores it.
-*/}}
-{{- define "tiphys.keepStreamConfig" }}
-  {{- $bus := last . }}
-  {{- $live := dig "spec" "jetstream" (dict) (lookup $bus.apiVersion $bus.kind (first .) $bus.metadata.name) }}
-  {{- $config := get $live "streamConfig" }}
-  {{- if and (contains "maxBytes" $config) (eq (int $live.replicas) (int $bus.spec.jetstream.replicas)) }}
-    {{- $_ := set $bus.spec.jetstream "streamConfig" $config }}
-  {{- end }}
-{{- end }}

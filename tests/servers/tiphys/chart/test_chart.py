@@ -137,10 +137,14 @@ def test_output_depends_only_on_the_values(helm: Helm, custom_text: str) -> None
     # One exception is the generated keys of a backup volume, which GitOps users disable.
     volume = {"backupVolume": {"size": "1Gi", "createSecret": False}}
     assert helm.text(volume) == helm.text(volume)
-    # The other is the delegates' Roles, which wait for the policy if Helm can see the cluster.
+    # Another is the delegates' Roles, which wait for the policy if Helm can see the cluster.
     delegation = {"delegation": {"enabled": True}}
     assert helm.text(delegation) == helm.text(delegation)
-    exceptions = ("backup-volume.yaml", "_delegation.tpl")
+    # The last is the event bus, which keeps its streamConfig if Helm can see the cluster. Argo CD passes only the APIs.
+    events = {"events": {"enabled": True}}
+    with_api = ("template", "tiphys", CHART, "--namespace=team-a", "--api-versions=argoproj.io/v1alpha1/EventBus")
+    assert helm.run(*with_api, values=events) == helm.text(events)
+    exceptions = ("backup-volume.yaml", "_delegation.tpl", "_stream.tpl")
     source = "".join(path.read_text() for path in (CHART / "templates").iterdir() if path.name not in exceptions)
     assert (
         re.findall(r"\b(?:lookup|rand\w+|uuidv4|now|gen[A-Z]\w+|Capabilities|Revision|Is(?:Install|Upgrade))\b", source)
