@@ -43,6 +43,8 @@ class Browser:
         self.send("actions", actions=[{"type": "pointer", "id": "mouse", "actions": [move]}])
 
     def save_screenshot(self, file):
+        is_fading = "return document.getAnimations().some(each => each instanceof CSSTransition)"
+        wait_for(lambda: not self.send("execute/sync", script=is_fading, args=[]), "the transitions to end", 60)
         file.write_bytes(base64.b64decode(requests.get(f"{self._session}/screenshot", timeout=120).json()["value"]))
 
 
