@@ -350,7 +350,7 @@ def test_unwritable_report_path_error_names_the_option(
 ) -> None:
     page = node("written", outputs={"artifacts": [{"name": "report", "s3": {"key": "runs/written/report.html"}}]})
     put_run(platform, "written", "Succeeded", [page])
-    monkeypatch.setattr(reports, "reports_bucket", lambda _: nullcontext())
+    monkeypatch.setattr(reports, "reports_bucket", lambda *_: nullcontext())
     done = call(platform, "report", "written", "--out", "/proc/nowhere")
     assert done.returncode == 1 and "/proc/nowhere cannot be written" in done.stderr and "with --out" in done.stderr
 
