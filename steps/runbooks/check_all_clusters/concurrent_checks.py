@@ -1,9 +1,11 @@
 """Runs the checks of several clusters at a time, so that a cluster that hangs costs only its own result."""
 
+import gc
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future, wait
+from contextlib import contextmanager
 from functools import partial
 
 from steps.core.errors import StepError, TimedOut
@@ -16,8 +18,21 @@ _SLOTS = 8
 _SLOT_SECONDS = 120.0
 """Time after which a hung check frees its slot. With less, too many checks would share the memory of a slow pod."""
 _STORE_SECONDS = 30.0
+_GC_THRESHOLD = 50_000
+"""Allocations between garbage collections. With the default, collections take half of the CPU time."""
 
 
+@contextmanager
+def _fewer_collections() -> Iterator[None]:
+    usual = gc.get_threshold()
+    gc.set_threshold(_GC_THRESHOLD)
+    try:
+        yield
+    finally:
+        gc.set_threshold(*usual)
+
+
+@_fewer_collections()
 def check_concurrently(
     checks: Mapping[str, Callable[[], CheckedCluster]], deadline: float, store: Callable[[dict[str, Result]], None]
 ) -> dict[str, Result]:
