@@ -2,6 +2,9 @@
 apiVersion: v2
 name: tiphys
 appVersion: "0.9.0"
+dependencies:
+  - name: objects
+    version: "0.9.0"
 description: MySQL InnoDB Cluster runbooks for Argo Workflows
 keywords:
   - mysql

@@ -2,6 +2,9 @@
 
 The objects are plain files, not templates, so Helm never evaluates Argo's ``{{...}}`` expressions. Placeholders such as
 ``@IMAGE@`` mark the values that charts/tiphys/templates/_objects.tpl replaces.
+
+They are in a library subchart. Helm stores a chart's own files with each release, in a Secret of at most 1 MiB, but not
+the files of its subcharts.
 """
 
 from __future__ import annotations
@@ -19,7 +22,8 @@ from tiphys.install.delegation import objects as delegation
 
 FOLDER = "../../charts/tiphys"
 """Location of the chart, relative to manifests/base."""
-OBJECTS = "objects"
+_SUBCHART = "objects"
+OBJECTS = f"charts/{_SUBCHART}"
 SHARED_EVENTS = "shared-events"
 """Name of the folder of Argo Events objects that the chart uses instead of `events` if the event bus is shared.
 
@@ -40,6 +44,7 @@ def documents(base: Iterable[Object]) -> dict[str, Object]:
     moved = kustomize.in_namespace(list(base), NAMESPACE)
     objects = _with_placeholders(moved)
     files = {"Chart.yaml": _metadata(), "values.schema.json": schema.values_schema(objects)}
+    files[f"{OBJECTS}/Chart.yaml"] = _subchart_metadata()
     files["route-scopes.json"] = route_scopes()
     for manifest in [*objects, *delegation.build(moved, NAMESPACE, "@INSTANCE_ID@")]:
         if (part := parts.part_of(manifest)) != parts.NAMESPACE:
@@ -75,7 +80,12 @@ def _metadata() -> Object:
         "appVersion": version("tiphys"),
         "keywords": ["mysql", "innodb-cluster", "argo-workflows", "backup"],
         "sources": ["https://github.com/tiphys/tiphys"],
+        "dependencies": [{"name": _SUBCHART, "version": version("tiphys")}],
     }
+
+
+def _subchart_metadata() -> Object:
+    return {"apiVersion": "v2", "name": _SUBCHART, "type": "library", "version": version("tiphys")}
 
 
 def _with_placeholders(node: Any, key: str = "") -> Any:

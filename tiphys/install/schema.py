@@ -103,6 +103,8 @@ def values_schema(objects: list[Object]) -> Object:
         # Allow `global` and `enabled`, which Helm passes to this chart if it is used as a subchart.
         "global": {"type": "object"},
         "enabled": _BOOLEAN,
+        # Helm adds this value for the subchart that holds the objects.
+        "objects": {"type": "object"},
     }
     # Mark a value as required if the chart's templates cannot be rendered without it.
     # Even a value with a default can be missing, because Helm removes a value that the user sets to null.

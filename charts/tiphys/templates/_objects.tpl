@@ -1,7 +1,7 @@
 {{- /* Returns the text of the file .path, with the placeholders of tiphys/chart/files.py replaced. */}}
 {{- define "tiphys.read" }}
   {{- $values := .root.Values }}
-  {{- .root.Files.Get .path
+  {{- .root.Subcharts.objects.Files.Get .path
     | replace "@NAMESPACE@" .root.Release.Namespace
     | replace "@IMAGE@" (include "tiphys.image" .root)
     | replace "@S3_SECRET@" $values.s3.existingSecret

@@ -27,7 +27,7 @@ data:
   accessKey: {{ $access }}
   secretKey: {{ $live.secretKey | default (randAlphaNum 40 | b64enc) }}
 {{- end }}
-{{- range $path, $_ := .Files.Glob "objects/backup-volume/*.yaml" }}
+{{- range $path, $_ := .Subcharts.objects.Files.Glob "backup-volume/*.yaml" }}
   {{- $object := include "tiphys.read" (dict "root" $ "path" $path) | fromYaml }}
   {{- include "tiphys.adapt" (dict "root" $ "object" $object) }}
   {{- if eq $object.kind "PersistentVolumeClaim" }}

@@ -1,7 +1,7 @@
 {{- if dig "delegation" "enabled" false .Values.AsMap }}
   {{- $awaitsPolicy := include "tiphys.awaitsPolicy" . }}
   {{- $instance := include "tiphys.string" (.Values.argo.instanceID | default "") }}
-  {{- range $path, $_ := .Files.Glob "objects/delegation/*.yaml" }}
+  {{- range $path, $_ := .Subcharts.objects.Files.Glob "delegation/*.yaml" }}
     {{- $object := include "tiphys.read" (dict "root" $ "path" $path) | replace "@INSTANCE_ID@" $instance | fromYaml }}
     {{- include "tiphys.adapt" (dict "root" $ "object" $object) }}
     {{- $isRole := eq $object.kind "Role" }}

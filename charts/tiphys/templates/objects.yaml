@@ -10,7 +10,7 @@
 {{- $templates := list }}
 {{- $schedules := list }}
 {{- range $folder := $folders }}
-  {{- range $path, $_ := $.Files.Glob (printf "objects/%s/*.yaml" $folder) }}
+  {{- range $path, $_ := $.Subcharts.objects.Files.Glob (printf "%s/*.yaml" $folder) }}
     {{- $object := include "tiphys.read" (dict "root" $ "path" $path) | fromYaml }}
     {{- if not $object.kind }}
       {{- fail (printf "%s cannot be read: %s" $path $object.Error) }}
