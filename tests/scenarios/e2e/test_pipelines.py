@@ -8,10 +8,11 @@ import pytest
 
 from steps.backups.catalog.listing import finished_backups
 from steps.clients.kube.pods import name_of
-from steps.clients.kube.workflows import nodes_of, running_steps
+from steps.clients.kube.workflows import is_over, nodes_of, running_steps
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from steps.orchestration.child_runs import CALLER_UID
 from tests.help import PROJECT
+from tests.help.application.clients import ALL_HABITS, Habit
 from tests.help.programs.needed_programs import require
 from tests.help.scenarios.platform_run import wait_for
 from tests.scenarios.conformance.busy_cases import primary
@@ -80,6 +81,8 @@ def start_gate(platform, subject):
     caller = platform.submit("release-gate", cluster=subject.name, fault="switchover", budget_seconds=300)
 
     def is_measuring():
+        has_ended = is_over(platform.kube.get("workflows", caller))
+        assert not has_ended, f"the gate ended too early:\n{platform.logs(platform.ended(caller))}"
         return any("measure" in step for child in children_of(platform, caller) for step in running_steps(child))
 
     wait_for(lambda: is_measuring() and subject.lock(), "the drill to begin", RUN_SECONDS)
@@ -88,7 +91,8 @@ def start_gate(platform, subject):
 
 def test_gate_finds_its_drill_again_after_its_pod_is_lost(runs, platform, subject):
     before = primary(subject)
-    with runs.beside_application():
+    # A switchover is refused while the application runs DDL, and the gate does not repeat a refused drill.
+    with runs.beside_application(habits=ALL_HABITS - {Habit.DDL}):
         caller = start_gate(platform, subject)
         [pod] = platform.kube.all("pods", f"{WORKFLOW_LABEL}={caller}")
         platform.kube.delete("pods", name_of(pod))
