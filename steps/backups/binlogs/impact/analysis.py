@@ -13,6 +13,7 @@ from itertools import compress
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.impact.baseline import Missing, load_baseline
 from steps.backups.binlogs.impact.catalog import Catalog, Hints, Step
+from steps.backups.binlogs.impact.editor import remaining_rows
 from steps.backups.binlogs.impact.empty_xa import XA_PREFIX, EmptyXaTransactions
 from steps.backups.binlogs.impact.partial import Dependencies, narrowed
 from steps.backups.binlogs.impact.replaced_rows import ReplacedRows
@@ -245,8 +246,8 @@ class _Pass:
                 tables[event.data[TABLE_ID]] = layout, self._rows.map_table(step, layout)
             elif event.type in ROW_EVENTS:
                 layout, route = tables[event.data[TABLE_ID]]
-                is_effective |= not route.rule.omit
-                self._row_event(step, event, layout, route, checksum_bytes)
+                follow = self._xa_row_event if xa_statement else self._row_event
+                is_effective |= follow(step, event, layout, route, checksum_bytes)
             elif event.type == QUERY and not is_begin(event, checksum_bytes):
                 query = read_query(event, checksum_bytes)
                 is_effective = is_effective or parse(query.sql).verb not in _WITHIN_TRANSACTION
@@ -265,7 +266,8 @@ class _Pass:
         if is_effective and self._plan.only:
             self._effective.add([gtid])
 
-    def _row_event(self, step: Step, event: Event, layout: TableMap, route: Route, checksum_bytes: int) -> None:
+    def _row_event(self, step: Step, event: Event, layout: TableMap, route: Route, checksum_bytes: int) -> bool:
+        """Analyze a row event, and return whether the copy gets its table's rows."""
         self._dependencies.note_rows(event, layout)
         if not step.skipped:
             if ROW_EVENTS[event.type] == "delete":
@@ -277,6 +279,17 @@ class _Pass:
             self._replaced.end_statement()
         if step.skipped or route.inspect:
             self._rows.change_rows(step, event, layout, route, checksum_bytes)
+        return not route.rule.omit
+
+    def _xa_row_event(self, step: Step, event: Event, layout: TableMap, route: Route, checksum_bytes: int) -> bool:
+        """Analyze a row event of an XA transaction, and return whether the copy gets any of its rows."""
+        may_lose_some_rows = route.inspect and not route.rule.omit and not step.skipped
+        if not may_lose_some_rows:
+            return self._row_event(step, event, layout, route, checksum_bytes)
+        event = Event(event.data, list(event.rest))  # It is read twice.
+        self._row_event(step, event, layout, route, checksum_bytes)
+        omitted = self._script.omitted_rows(step.position)
+        return bool(remaining_rows(event, layout, route.rule, omitted, checksum_bytes))
 
     def _statement(self, step: Step, query: Query, committed: datetime) -> None:
         rewrite = self._statements.follow(step, query, refused=step.gtid in self._refused)

@@ -120,13 +120,18 @@ def _as_statements(event: Event, table: _Mapped, omitted: set[int], checksum_byt
     if not (omitted or rule.sources or rule.changes_only):
         yield from (map_event, event)
         return
-    rows = [_fit(row, rule) for at, row in enumerate(read_rows(event, layout, checksum_bytes)) if at not in omitted]
+    rows = remaining_rows(event, layout, rule, omitted, checksum_bytes)
     if rule.sources:
         map_event = rearrange_map(map_event, layout, rule.sources, rule.added, checksum_bytes)
         layout = read_table_map(map_event, checksum_bytes)
-    effective = [row for row in rows if row.before is None or row.after is None or row.after]
-    for _, same_columns in groupby(effective, key=lambda row: sorted(row.after or ())):
+    for _, same_columns in groupby(rows, key=lambda row: sorted(row.after or ())):
         yield from (map_event, write_rows(event, layout, list(same_columns), checksum_bytes))
+
+
+def remaining_rows(event: Event, layout: TableMap, rule: RowRule, omitted: set[int], checksum_bytes: int) -> list[Row]:
+    """Return an event's rows as the copy gets them, without omitted rows and updates that have no column left."""
+    rows = (_fit(row, rule) for at, row in enumerate(read_rows(event, layout, checksum_bytes)) if at not in omitted)
+    return [row for row in rows if row.before is None or row.after is None or row.after]
 
 
 def _fit(row: Row, rule: RowRule) -> Row:

@@ -191,3 +191,8 @@ class Script:
 
     def edit(self, position: Position, edit: Rewrite | set[int]) -> None:
         self.edits.setdefault(position._replace(event=0), {})[position.event] = edit
+
+    def omitted_rows(self, position: Position) -> set[int]:
+        """Return the indexes of the rows that are omitted from the row event at `position`."""
+        edit = self.edits.get(position._replace(event=0), {}).get(position.event)
+        return edit if isinstance(edit, set) else set()

@@ -180,3 +180,21 @@ def test_cascades_that_the_binary_log_does_not_record_are_followed(tmp_path, arc
         backups = [backup for backup in read_catalog(archive_bucket).backups if backup.name == partial]
         script = analyze(plan_recovery(archive_bucket, backups, RecoveryTarget(), None), None, Copy())
         assert [conflict.subject for conflict in script.conflicts] == ["table app.tags"]
+
+
+@pytest.mark.variation
+def test_xa_transactions_whose_rows_are_all_left_out_do_not_stop_the_replay(source, copy):
+    def xa(*changes, ending=("XA PREPARE 'x'", "XA COMMIT 'x'")):
+        source.commit("XA START 'x'", *changes, "XA END 'x'", *ending)
+
+    source.commit(PEOPLE, ANN, "ALTER TABLE app.people ADD photo LONGBLOB")
+    source.back_up()
+    # An event of this size is streamed in chunks, which can be read only once.
+    large = "REPEAT('x', 3000000)"
+    mistake = source.commit(f"INSERT INTO app.people (id, photo) VALUES (2, {large}), (3, ''), (4, ''), (5, '')")
+    xa("DELETE FROM app.people WHERE id = 2")
+    xa("DELETE FROM app.people WHERE id = 3", ending=["XA COMMIT 'x' ONE PHASE"])
+    xa("DELETE FROM app.people WHERE id IN (1, 4)")
+    xa("INSERT INTO app.people (id) VALUES (6)", "DELETE FROM app.people WHERE id = 5")
+    assert verdict(recover_into(copy, source, skip=mistake)) == ("complete", "")
+    assert sql(copy, "SELECT id FROM app.people") == [(6,)] and sql(copy, "XA RECOVER") == []
