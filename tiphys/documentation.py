@@ -229,7 +229,9 @@ def runbook_page(manifest: dict[str, Any]) -> str:
         meanings = {p["globalName"]: _cell(p.get("description", "")) for p in outputs}
         lines += [f"| `{name}` | {meaning} |" for name, meaning in meanings.items()]
         lines.append("")
-    return "\n".join([*lines, "The [index](../runbooks.md#rules) has its locks, approvals and account.", ""])
+    if runbook:
+        lines += ["The [index](../runbooks.md#rules) has its locks, approvals and account.", ""]
+    return "\n".join(lines)
 
 
 def _default(parameter: dict[str, Any]) -> str:
@@ -241,7 +243,8 @@ def _default(parameter: dict[str, Any]) -> str:
 def _meaning(parameter: dict[str, Any]) -> str:
     text = _cell(parameter.get("description", ""))
     choices = ", ".join(f"`{choice}`" for choice in parameter.get("enum", []) if choice)
-    return f"{text} One of {choices}." if choices else text
+    default_shows_the_type = sorted(parameter.get("enum", [])) == ["false", "true"] and "value" in parameter
+    return f"{text} One of {choices}." if choices and not default_shows_the_type else text
 
 
 def _schedule(manifest: dict[str, Any]) -> str:

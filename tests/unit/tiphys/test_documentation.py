@@ -50,6 +50,7 @@ def test_parameters_and_outputs_are_listed_under_their_template() -> None:
         {"name": "cluster", "description": "Which | one."},
         {"name": "mood", "value": "calm", "enum": ["calm", "wild"], "description": "How."},
         {"name": "limit", "value": ""},
+        {"name": "loud", "value": "false", "enum": ["true", "false"], "description": "Say more."},
         {"name": "backup", "value": "latest", "description": "Which backup."},
     ]
     outputs = {
@@ -66,6 +67,8 @@ def test_parameters_and_outputs_are_listed_under_their_template() -> None:
     assert "| `cluster` | **required** | Which \\| one. |" in page
     assert "| `mood` | `calm` | How. One of `calm`, `wild`. |" in page
     assert "| `limit` | (empty) |" in page
+    assert "| `loud` | `false` | Say more. |" in page
+    assert "runbooks.md#rules" not in page, "the index has rules only for declared runbooks"
     assert "| `verdict` | PASS or FAIL. |" in page
     assert "earlier step" not in page, "the last step that writes an output provides its description"
     assert "| `backup` | `latest` | Which backup. Required in webhook calls. |" in page
