@@ -91,6 +91,7 @@ def test_memory_grows_before_the_pool_with_one_switchover(platform: Platform) ->
     planned = platform.succeeds("set-resources", dry_run="true", **request)
     print(planned.outputs["summary"])
     assert "buffer pool: 128Mi -> 256Mi" in planned.outputs["summary"] and state(platform) == before
+    assert planned.next[0]["risk"] == "downtime"
     done = platform.succeeds("set-resources", **request)
     print(done.outputs["summary"])
     logs = platform.logs(done)
@@ -104,6 +105,8 @@ def test_pool_alone_needs_no_restart_and_must_fit(platform: Platform) -> None:
     pods = uids(platform)
     refused = platform.run("set-resources", cluster=NAME, buffer_pool="1G")
     assert refused.phase == "Failed" and "does not fit the memory limit of 1Gi" in platform.logs(refused)
+    planned = platform.succeeds("set-resources", cluster=NAME, buffer_pool="320M", dry_run="true")
+    assert planned.next[0]["risk"] == "none"
     platform.succeeds("set-resources", cluster=NAME, buffer_pool="320M")
     assert uids(platform) == pods
     assert_sizes(platform, "1Gi", 320)

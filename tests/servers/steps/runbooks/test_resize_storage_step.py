@@ -135,6 +135,7 @@ def test_resize_changes_only_the_sizes_and_needs_only_its_role(kube, monkeypatch
     eventually(lambda: len(servers.pods()) == 2)
     old, pods, requests = servers.stateful_set(), servers.pods(), []
     assert "20G (20,000,000,000 bytes, 18.63 GiB)" in " ".join(servers.resize("20G", dry_run=True).summary.split())
+    assert advice.take_risk() is advice.Risk.DOWNTIME
     assert servers.sizes() == ("5Gi", "5Gi") and servers.capacities() == ["5Gi"] * 3
     with monkeypatch.context() as patch:
         intercept(patch, lambda method, path, _: requests.append((method, path)))
@@ -147,6 +148,7 @@ def test_resize_changes_only_the_sizes_and_needs_only_its_role(kube, monkeypatch
     assert servers.pods() == pods and servers.sizes() == ("20Gi", "20Gi") and servers.lock() is None
     servers.resize()
     assert servers.stateful_set()["metadata"]["uid"] == new["metadata"]["uid"]
+    assert advice.take_risk() is advice.Risk.NONE
 
 
 @pytest.mark.variation
