@@ -71,4 +71,7 @@ RELEASED_HELP = {
     "tiphys_cluster_verification_failed_timestamp_seconds": (
         "Time of the last FAIL of a backup in the bucket, as a Unix timestamp. 0 if there is none, -1 if unknown."
     ),
+    "tiphys_cluster_recovery_estimate_seconds": (
+        "Estimated duration of a recovery to the present at the last check, in seconds. -1 if unknown."
+    ),
 }

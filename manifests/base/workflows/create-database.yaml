@@ -112,7 +112,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -145,7 +145,7 @@ spec:
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: create-database
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -246,7 +246,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -265,7 +265,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -336,7 +336,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -359,7 +359,7 @@ spec:
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: create-database
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -730,7 +730,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -753,7 +753,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: create-database
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -818,7 +818,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -837,7 +837,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"

@@ -184,7 +184,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -345,7 +345,7 @@ spec:
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: deploy-cluster
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -553,7 +553,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -576,7 +576,7 @@ spec:
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: deploy-cluster
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -1085,7 +1085,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -1108,7 +1108,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: deploy-cluster
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -1184,7 +1184,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -1203,7 +1203,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"

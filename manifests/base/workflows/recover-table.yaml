@@ -134,7 +134,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -282,7 +282,7 @@ spec:
                 optional: true
           - name: TIPHYS_RUNBOOK
             value: recover-table
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -394,7 +394,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -552,7 +552,7 @@ spec:
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: recover-table
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "4"
@@ -656,7 +656,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -802,7 +802,7 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -852,7 +852,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -875,7 +875,7 @@ spec:
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: recover-table
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -1071,7 +1071,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -1094,7 +1094,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: recover-table
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -1164,7 +1164,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -1183,7 +1183,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"

@@ -131,7 +131,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -164,7 +164,7 @@ spec:
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: rotate-credentials
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -267,7 +267,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -286,7 +286,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -357,7 +357,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -380,7 +380,7 @@ spec:
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: rotate-credentials
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -569,7 +569,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -592,7 +592,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: rotate-credentials
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -659,7 +659,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -678,7 +678,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"

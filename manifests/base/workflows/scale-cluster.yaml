@@ -135,7 +135,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -168,7 +168,7 @@ spec:
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: scale-cluster
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -309,7 +309,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -328,7 +328,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -436,7 +436,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -459,7 +459,7 @@ spec:
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: scale-cluster
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -857,7 +857,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -880,7 +880,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: scale-cluster
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -949,7 +949,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -968,7 +968,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.9.0
+        image: ghcr.io/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"

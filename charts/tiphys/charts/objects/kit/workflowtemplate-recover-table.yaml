@@ -135,7 +135,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -395,7 +395,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -657,7 +657,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -853,7 +853,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -1072,7 +1072,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -1165,7 +1165,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.9.0"
+            value: "0.10.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
