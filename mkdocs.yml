@@ -38,15 +38,6 @@ exclude_docs: |
 not_in_nav: |
   repository/*
   runbooks/*
-  # Released programs, manifests or settings name these pages, so each points to its successor.
-  /auto-repair.md
-  /deleted-cluster.md
-  /github.md
-  /gitops.md
-  /kustomize.md
-  /physical-restore.md
-  /profiles.md
-  /verify-backup.md
 
 validation:
   omitted_files: warn

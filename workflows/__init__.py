@@ -2,7 +2,3 @@
 
 Each module has a function `build()` that returns the Hera object. The object is named after the file.
 """
-
-from steps.moved import install
-
-install(__name__, __file__)

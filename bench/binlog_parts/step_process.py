@@ -23,6 +23,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.settings import Settings
+from steps.cluster.model.resource import Cluster
 from steps.cluster.state.operator.accounts import account_for
 from steps.runbooks.archive_binlogs.archiver import Archiver
 from steps.runbooks.archive_binlogs.history import history_of, open_history
@@ -33,7 +34,7 @@ MAX_LAG_SECONDS = 10
 
 def run_archiver(job: dict[str, Any], bucket: Bucket, root: Credentials) -> None:
     account = account_for(root, "uid")
-    history = history_of(job["resource"], job["group"], root.user)
+    history = history_of(Cluster(job["resource"]), job["group"], root.user)
     archive = open_history(bucket, history, read_logs(job["addresses"], account))
     monitor = Monitor(lambda: job["addresses"], account, job["group"])
     archiver = Archiver(archive, monitor, account, None, MAX_LAG_SECONDS)

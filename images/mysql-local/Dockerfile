@@ -7,7 +7,7 @@ FROM ${STEP} AS mysql
 USER 0:0
 RUN apt-get update -qq && apt-get install -qq --no-install-recommends tini >/dev/null && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
-COPY tiphys/__init__.py tiphys/moved.txt ./tiphys/
+COPY tiphys/__init__.py ./tiphys/
 COPY tiphys/local/__init__.py ./tiphys/local/
 COPY tiphys/local/mysql ./tiphys/local/mysql
 COPY tiphys/local/process ./tiphys/local/process
@@ -38,8 +38,7 @@ USER 0:0
 RUN echo 'mysql:x:65532:65532:MySQL:/tmp:/usr/sbin/nologin' >>/etc/passwd && echo 'mysql:x:65532:' >>/etc/group
 COPY --from=mysql /usr/bin/tini /usr/bin/
 COPY --from=mysql /opt/mysql /opt/mysql
-COPY tiphys/__init__.py tiphys/moved.txt /opt/mysql-local/tiphys/
-COPY tiphys/compat /opt/mysql-local/tiphys/compat
+COPY tiphys/__init__.py /opt/mysql-local/tiphys/
 COPY tiphys/local /opt/mysql-local/tiphys/local
 COPY images/mysql-local/tiphys-mysql /usr/local/bin/
 ENV PATH=/opt/mysql/bin:$PATH PYTHONPATH=/opt/mysql-local TIPHYS_CACHE=/opt/mysql \

@@ -13,6 +13,7 @@ from steps.clients.kube import cordon
 from steps.clients.kube.errors import Forbidden
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused
 from steps.drills.faults.drain.fault import NAME, uncordon_all
 from steps.orchestration.rollback.step import roll_back_run
@@ -97,7 +98,7 @@ def test_reap_releases_cordons_and_locks_of_ended_runs_only(
         connect_as("tiphys-reap")
         assert reap.function(namespace=NAMESPACE).reaped >= 1
         assert state(real, drained_node) == (False, "") and state(real, nodes[1]) == (True, alive)
-        assert cluster_lock.read(real.get("innodbclusters", cluster)) is None
+        assert cluster_lock.read(Cluster(real.get("innodbclusters", cluster))) is None
     finally:
         real.kubectl("delete", "workflow", alive, "-n", NAMESPACE)
         reap.function(namespace=NAMESPACE)
@@ -117,7 +118,8 @@ def test_exit_handler_undoes_only_its_own_run_and_is_idempotent(
     for _ in range(2):
         roll_back_run.function(namespace=NAMESPACE, cluster=cluster, workflow=run, keep_ledger=True)
         assert (
-            state(real, drained_node) == (False, "") and cluster_lock.read(real.get("innodbclusters", cluster)) is None
+            state(real, drained_node) == (False, "")
+            and cluster_lock.read(Cluster(real.get("innodbclusters", cluster))) is None
         )
 
 

@@ -3,4 +3,5 @@
 from pathlib import Path
 
 PROJECT = Path(__file__).parents[2]
+PACKAGES = ("eventsources", "sensors", "steps", "tiphys", "workflows")
 """The root of the checkout."""

@@ -58,7 +58,6 @@ from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.core.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 from steps.orchestration.auto_repair.permission import automatic_refusals
 from steps.orchestration.frame.result import complete_summary
-from steps.orchestration.frame.signatures import found_is_optional
 from steps.orchestration.rollback.custom import with_rollback_mark
 
 Options = TypeVar("Options", bound=TargetOptions)
@@ -160,20 +159,6 @@ class Change(ABC, Generic[Options, Outputs, Found]):
     _final_history: History | None = None
     held: HeldLock
 
-    def __init_subclass__(cls, **options: Any) -> None:
-        """Adapt a subclass from outside Tiphys if its methods lack the parameter `found`, as they did in 0.4.0."""
-        super().__init_subclass__(**options)
-        is_built_in = cls.__module__.startswith(("steps.runbooks.", "steps.orchestration.frame."))
-        if not is_built_in:
-            resolve_name("steps.compat.frame:adapt_subclass")(cls)
-
-    def __class_getitem__(cls: Any, types: Any) -> Any:
-        """Let such a subclass omit the type of `found`."""
-        types = types if isinstance(types, tuple) else (types,)
-        if len(types) == len(cls.__parameters__) - 1:
-            types = (*types, Any)
-        return super().__class_getitem__(types)  # type: ignore[misc]
-
     def __init__(self, options: Options) -> None:
         self.options = options
         self.cluster = options.cluster
@@ -189,17 +174,14 @@ class Change(ABC, Generic[Options, Outputs, Found]):
         """
 
     @abstractmethod
-    @found_is_optional
     def apply(self, found: Found) -> None:
         """Make the changes that are still missing."""
 
     @abstractmethod
-    @found_is_optional
     def verify(self, found: Found) -> None:
         """Read the result from the cluster, and raise StepError if it is not what was planned."""
 
     @abstractmethod
-    @found_is_optional
     def outputs(self, summary: str, found: Found | None) -> Outputs:
         """Return the step's outputs, also after a refusal or a failure.
 
@@ -439,7 +421,6 @@ class Change(ABC, Generic[Options, Outputs, Found]):
         """Return a context that surrounds `apply`, `verify` and a rollback. `MeasuredChange` runs its clients in it."""
         return nullcontext()
 
-    @found_is_optional
     def conclude(self, found: Found) -> None:
         """Finish a verified change while the lock is held. An error from here does not cause a rollback."""
 

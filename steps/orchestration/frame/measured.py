@@ -22,7 +22,6 @@ from steps.drills.workload.measure import (
 )
 from steps.drills.workload.verification import clear_unless_diverged
 from steps.orchestration.frame.change import Change, Found, Options, Outputs, Plan
-from steps.orchestration.frame.signatures import found_is_optional
 from steps.orchestration.measured import ROUTERS, SWITCH, MeasuredRun
 
 if TYPE_CHECKING:
@@ -144,7 +143,6 @@ class MeasuredChange(Change[Options, Outputs, Found], MeasuredRun):
                 action = _PHASE_NAMES.get(phase, f"the restart of {phase}")
                 history.add_pause(seconds, f"no write passed through the Router during {action}")
 
-    @found_is_optional
     def conclude(self, found: Found) -> None:
         impact = self.measure()
         if impact is None:

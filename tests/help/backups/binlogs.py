@@ -18,6 +18,7 @@ from steps.backups.encryption import Keyring
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
+from steps.cluster.model.resource import Cluster
 from steps.cluster.state.operator.accounts import account_for
 from steps.runbooks.archive_binlogs.archiver import Archiver
 from steps.runbooks.archive_binlogs.history import end_history, history_of, open_history
@@ -53,7 +54,7 @@ class Archived:
             sql(server, f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{self.executed()}')")
         created = datetime.now(UTC).isoformat(timespec="seconds")
         metadata = {"namespace": "tiphys", "name": self.name, "uid": "uid", "creationTimestamp": created}
-        self.resource = {"metadata": metadata}
+        self.resource = Cluster({"metadata": metadata})
         history = history_of(self.resource, GROUP, ROOT.user)
         self._caught_up_to = None
         self.archive = open_history(bucket, history, eventually(lambda: read_logs(self.addresses, self.account)))

@@ -29,7 +29,9 @@ def make_members(kube, servers):
 
 
 def purge(keep="0", accept=None, timeout_seconds=60, dry_run=False):
-    return purge_binlogs.function("tiphys", "demo", keep, accept, timeout_seconds, dry_run)
+    return purge_binlogs.call(
+        namespace="tiphys", cluster="demo", keep=keep, accept=accept, timeout_seconds=timeout_seconds, dry_run=dry_run
+    )
 
 
 def names(server):

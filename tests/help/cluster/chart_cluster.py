@@ -9,6 +9,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from steps.cluster.model.resource import Cluster
+
 RESOURCES = {"requests": {"cpu": "100m", "memory": "512Mi"}, "limits": {"memory": "2Gi"}}
 
 
@@ -29,7 +31,7 @@ def placement(name: str) -> dict[str, Any]:
     }
 
 
-def chart_cluster(labels: dict[str, str] | None = None, **changes: Any) -> dict[str, Any]:
+def chart_cluster(labels: dict[str, str] | None = None, **changes: Any) -> Cluster:
     """Return the cluster `shop`. `changes` replace fields of its spec."""
     spec = {
         "instances": 5,
@@ -72,7 +74,9 @@ def chart_cluster(labels: dict[str, str] | None = None, **changes: Any) -> dict[
         "readReplicas": [{"name": "reports", "baseServerId": 8000}],
     }
     metadata = {"name": "shop", "labels": labels or {}}
-    return {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": metadata, "spec": spec | changes}
+    return Cluster(
+        {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": metadata, "spec": spec | changes}
+    )
 
 
 def certificate(*hosts: str) -> str:

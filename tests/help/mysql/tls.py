@@ -13,6 +13,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, quer
 from steps.clients.mysql.tls import VARIABLE
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import scratch_tls
 from tests.help.cluster.group_cluster import make_pod
 from tests.help.local.apiserver import object_of
@@ -57,7 +58,7 @@ def present(server: Server, kube: Kube, tmp_path: Path, monkeypatch: pytest.Monk
 
 def credentials_for(kube: Kube, **spec: Any) -> Credentials:
     cluster = kube.cluster("demo")
-    return root_credentials(kube, {**cluster, "spec": {**cluster["spec"], **spec}})
+    return root_credentials(kube, Cluster({**cluster, "spec": Cluster({**cluster["spec"], **spec})}))
 
 
 def cipher(server: Server, credentials: Credentials, **options: Any) -> str:

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from steps.cluster.model.resource import Cluster
 from steps.cluster.state.topology import Member, View
 from steps.runbooks.incident_report.evidence import Evidence, MemberState, container_runs
 from tests.help import PROJECT
@@ -40,7 +41,7 @@ def real(name: str, online: Sequence[str] = PODS) -> Evidence:
         if run.container == "mysql"
     }
     return Evidence(
-        *("demo", "tiphys", at, at - timedelta(hours=1), found["cluster"], found["pods"]),
+        *("demo", "tiphys", at, at - timedelta(hours=1), Cluster(found["cluster"]), found["pods"]),
         events=found["events"],
         runs=[],
         logs=logs,
@@ -61,7 +62,7 @@ def oracle(name: str, seconds: float, online: Sequence[str], *, lock: bool = Fal
     """
     changes = [change for change in _load("oracle")[name] if change["t"] <= seconds]
     start = datetime(2026, 12, 18, tzinfo=UTC)
-    resource: dict[str, Any] = {"metadata": {"name": "demo"}, "spec": {"instances": 3}, "status": {}}
+    resource = Cluster(metadata={"name": "demo"}, spec={"instances": 3}, status={})
     if name not in ("deploy", "refused-version"):
         resource["status"]["createTime"] = "2026-12-17T00:00:00Z"
     pods = {pod: {"metadata": {"name": pod}, "status": {}} for pod in PODS}

@@ -34,7 +34,7 @@ def drilled(kube: Kube, name: str) -> None:
 
 def noted(kube: Kube) -> list[str]:
     """Return the names of the workflows that hold a cluster lock, followed by those in the drill journal."""
-    found = [cluster_lock.read(cluster) for cluster in kube.all("innodbclusters")]
+    found = [cluster_lock.read(cluster) for cluster in kube.clusters()]
     return [lock.workflow for lock in found if lock] + [entry.lock.workflow for entry in journal.entries(kube)]
 
 

@@ -38,7 +38,7 @@ def shop(source, kube, monkeypatch):
 def step(command, shop, *options):
     arguments = ["--namespace=tiphys", f"--cluster={shop.name}", *(f"--{option}" for option in options)]
     with command.make_context("step", arguments) as context:
-        return command.function(**context.params)
+        return command.call(**context.params)
 
 
 def stop(shop, statement, *options):

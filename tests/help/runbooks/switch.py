@@ -13,8 +13,6 @@ def switch(
     to: str | None = None, *, measure: bool = False, dry_run: bool = False, **given: Any
 ) -> SwitchPrimaryOutputs:
     values = {"transaction_seconds": 20, "timeout_seconds": 60, "workflow": "switch-1", **NO_APP, **given}
-    result = switch_primary.function(
-        namespace="tiphys", cluster="demo", to=to, measure=measure, dry_run=dry_run, **values
-    )
+    result = switch_primary.call(namespace="tiphys", cluster="demo", to=to, measure=measure, dry_run=dry_run, **values)
     assert isinstance(result, SwitchPrimaryOutputs)
     return result

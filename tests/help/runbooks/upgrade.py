@@ -97,7 +97,7 @@ def platform(group: list[Server], kube: Kube, monkeypatch: pytest.MonkeyPatch) -
 
 def upgrade(version: str, **more: Any) -> UpgradeClusterOutputs:
     given = {"backup_max_age": "0", "accept": None, "measure": False, "member_timeout_seconds": 0, **more}
-    done = upgrade_cluster.function(namespace="tiphys", cluster="demo", workflow=RUN, version=version, **given)
+    done = upgrade_cluster.call(namespace="tiphys", cluster="demo", workflow=RUN, version=version, **given)
     assert isinstance(done, UpgradeClusterOutputs)
     return done
 

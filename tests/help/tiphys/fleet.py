@@ -8,6 +8,7 @@ from steps.backups.binlogs.archive.documents import History, Piece, Status
 from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.dump_format.manifest import Manifest
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.runbooks.game_day.history import folder, sortable_time
 
@@ -30,7 +31,7 @@ def add_cluster(kube, name, **labels):
     """Create an InnoDBCluster. By default it has no labels, like a cluster from Oracle's Helm chart."""
     cluster = new_cluster(name, ClusterRequest(3, 1, version="9.7.1"))
     cluster["metadata"]["labels"] = {f"tiphys.dev/{key}": value for key, value in labels.items()}
-    return kube.create("innodbclusters", cluster)
+    return Cluster(kube.create("innodbclusters", cluster))
 
 
 def declare(kube, **entries):

@@ -5,7 +5,7 @@ from graphlib import CycleError, TopologicalSorter
 import grimp
 import pytest
 
-from tests.help.record_api import PACKAGES
+from tests.help import PACKAGES
 
 
 def test_no_module_is_part_of_an_import_cycle():

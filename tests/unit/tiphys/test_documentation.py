@@ -184,8 +184,7 @@ def test_index_and_navigation_have_the_same_pages_in_each_part() -> None:
     assert {text.partition("\n")[0]: set(re.findall(r"\]\(([^)#]+)", text)) for text in sections} == parts
     assert re.findall(r"^\| \[([\w ]+)\]", (PROJECT / "README.md").read_text(), re.MULTILINE) == list(parts)
     listed = {"README.md"}.union(*parts.values())
-    pages = [page for page in (PROJECT / "docs").glob("*.md") if not page.read_text().startswith("<!-- moved -->")]
-    assert [page.name for page in pages if page.name not in listed] == []
+    assert [page.name for page in (PROJECT / "docs").glob("*.md") if page.name not in listed] == []
 
 
 def test_no_parameter_says_twice_that_a_webhook_cannot_set_it() -> None:
@@ -286,11 +285,6 @@ def test_install_instructions_have_the_required_versions_and_the_current_image_t
     for name, numbers in oldest.items():
         assert re.search(rf"{name}(?:[^|]* \|)? {'.'.join(map(str, numbers))}\+", text), name
     assert set(re.findall(r"tiphys-step:(\S+)", text)) == {version("tiphys")}
-
-
-def test_addresses_named_by_earlier_releases_exist() -> None:
-    _comment, *addresses = (PROJECT / "tests/data/released-addresses.txt").read_text().splitlines()
-    assert addresses and [each for each in addresses if not exists(each, PROJECT / "README.md")] == []
 
 
 def test_figures_in_the_readme_are_those_of_the_benchmarks() -> None:

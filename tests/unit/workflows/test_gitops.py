@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from eventsources.triggerable import runbook_of
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.gitops import announce, manager_of
 from steps.runbooks.upgrade_cluster.revert import git_change, sync_refusals
 from workflows.upgrade_cluster import build
@@ -19,8 +20,8 @@ OWN_ID = "shop:mysql.oracle.com/InnoDBCluster:team/demo"
 HELM = {"meta.helm.sh/release-name": "demo"}
 
 
-def cluster(**metadata: Any) -> dict[str, Any]:
-    return {"metadata": {"name": "demo", "namespace": "team", **metadata}, "spec": {"version": "8.4.2"}}
+def cluster(**metadata: Any) -> Cluster:
+    return Cluster({"metadata": {"name": "demo", "namespace": "team", **metadata}, "spec": {"version": "8.4.2"}})
 
 
 def flux(controller: str) -> dict[str, str]:

@@ -109,4 +109,4 @@ def test_from_cluster_requires_backup_latest() -> None:
     with pytest.raises(BadParameters, match="can only be used with backup=latest"):
         arguments = ["--cluster=new", "--backup=demo-1", "--from-cluster=demo", "--namespace=tiphys"]
         with restore.make_context("restore", arguments) as context:
-            restore.function(**context.params)
+            restore.call(**context.params)

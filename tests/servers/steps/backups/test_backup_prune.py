@@ -20,6 +20,7 @@ from steps.backups.encryption import Cipher, Key, Keyring
 from steps.backups.pruning.removal import PrunePlan, apply, finish_removals, remove
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_uploads, server_time
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.runbooks.prune_backups import step as prune
 from steps.runbooks.prune_backups.step import check_known, make_plan, read_rules
@@ -359,11 +360,11 @@ def test_partly_removed_backup_is_removed_even_if_it_has_a_reader(bucket: Bucket
 
 
 def test_rules_come_from_parameters_then_annotation_then_defaults() -> None:
-    cluster = {"metadata": {"annotations": {prune.ANNOTATION: "keep-daily=14 keep-monthly=0"}}}
+    cluster = Cluster({"metadata": {"annotations": {prune.ANNOTATION: "keep-daily=14 keep-monthly=0"}}})
     nothing = dict.fromkeys(("keep_last", "keep_daily", "max_count"))
-    assert read_rules(None, nothing) == RetentionRules() == read_rules({"metadata": {}}, nothing)
+    assert read_rules(None, nothing) == RetentionRules() == read_rules(Cluster({"metadata": {}}), nothing)
     assert read_rules(cluster, nothing) == RetentionRules(3, 14, 4, 0)
     assert read_rules(cluster, {**nothing, "keep_daily": 0, "max_count": 5}) == RetentionRules(3, 0, 4, 0, 0, 5)
     with pytest.raises(BadParameters, match=r"tiphys.dev/prune-backups has 'keep-dayly=1'.*Nothing was removed"):
-        read_rules({"metadata": {"annotations": {prune.ANNOTATION: "keep-dayly=1"}}}, nothing)
+        read_rules(Cluster({"metadata": {"annotations": {prune.ANNOTATION: "keep-dayly=1"}}}), nothing)
     assert Temporary.exit_code == 75

@@ -50,7 +50,7 @@ def find(shop, monkeypatch):
     def found(*options):
         arguments = ["--cluster=copy", "--namespace=tiphys", "--backup=latest", f"--from-cluster={shop.name}", *options]
         with find_step.find_backup.make_context("find-backup", arguments) as context:
-            return find_step.find_backup.function(**context.params).found
+            return find_step.find_backup.call(**context.params).found
 
     return found
 

@@ -75,7 +75,7 @@ def prune(monkeypatch, tmp_path):
         monkeypatch.setattr(client, "connect", lambda _: kube)
         monkeypatch.setattr(Bucket, "from_environment", lambda **_: bucket)
         monkeypatch.setattr(bucket, "close", lambda: None)
-        return prune_backups.function("tiphys", "demo", dry_run, **parameters)
+        return prune_backups.call(namespace="tiphys", cluster="demo", dry_run=dry_run, **parameters)
 
     return run
 

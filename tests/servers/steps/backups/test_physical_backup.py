@@ -118,7 +118,7 @@ def test_catalog_lists_a_physical_backup_and_consumers_of_dumps_refuse_it(stored
     (backup,) = catalog.latest(cluster, "tiphys", physical=True)
     assert (backup.method, backup.rows, backup.gtid_after) == ("physical", None, stored.manifest.gtid_after)
     assert catalog.latest(cluster, "tiphys") == [] and backup.owner == US
-    assert backup_status({"metadata": {"name": cluster, "namespace": "tiphys"}}, catalog).name == name
+    assert backup_status(Cluster({"metadata": {"name": cluster, "namespace": "tiphys"}}), catalog).name == name
     with ThreadPoolExecutor(1) as pool:
         assert StoredCluster(Manifests(bucket, pool), "tiphys", cluster).last_backup().at == backup.data_time
     shown = "\n".join(page(backup, stored.manifest, Decision(name, True, ("the newest",)), catalog.at, bucket.name))
@@ -146,7 +146,7 @@ def test_unfinished_restore_is_not_continued_for_another_source(stored, bucket, 
 
     def run(source):
         options = ["--namespace=tiphys", "--cluster=copy", "--backup=latest", f"--from-cluster={source}"]
-        command.function(**command.make_context("step", options + ["--create=true"] * (command is restore)).params)
+        command.call(**command.make_context("step", options + ["--create=true"] * (command is restore)).params)
 
     with pytest.raises(SystemExit, match=f"continued {name}"):
         run(stored.manifest.cluster)

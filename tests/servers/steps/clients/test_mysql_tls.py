@@ -18,6 +18,7 @@ from steps.clients.mysql.tls import VARIABLE, Trust, host_names, is_required
 from steps.cluster.model import tls
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import scratch_tls
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.cluster.state.topology import read_topology
@@ -147,7 +148,9 @@ def test_scratch_cluster_is_verified_with_its_own_ca(
     scratch_tls.add_certificates(cluster, secret, "tiphys")
     kube.create("secrets", secret)
     present(secret["stringData"])
-    with session(server.address, SERVER_PORT, root_credentials(kube, kube.create("innodbclusters", cluster))) as mysql:
+    with session(
+        server.address, SERVER_PORT, root_credentials(kube, Cluster(kube.create("innodbclusters", cluster)))
+    ) as mysql:
         assert isinstance(mysql._socket.sock, ssl.SSLSocket)
         names = host_names(mysql._socket.sock.getpeercert() or {})
     assert names == [f"*.verify-a-instances.tiphys.svc.{domain}" for domain in ("cluster.local", "corp.test")]
@@ -166,7 +169,7 @@ def test_scratch_cluster_is_verified_with_its_own_ca(
     ],
 )
 def test_host_name_must_be_that_of_a_server_pod(name: str, template: str | None, accepted: bool) -> None:
-    cluster = {"metadata": {"name": "demo"}, "spec": {"serviceFqdnTemplate": template}}
+    cluster = Cluster({"metadata": {"name": "demo"}, "spec": {"serviceFqdnTemplate": template}})
     trust = Trust("demo", "demo-ca", "", tls.service_name(cluster, "tiphys"))
     common_name = {"subject": ((("commonName", name),),)}
     assert trust.names_a_server({"subjectAltName": (("DNS", name),)}) == trust.names_a_server(common_name) == accepted

@@ -9,13 +9,13 @@ from steps.backups.physical.seeding import recipient
 from steps.backups.restoring.primary import find_primary
 from steps.clients.mysql.connection import session
 from steps.cluster.model.operator.names import METADATA
+from steps.cluster.operations.restarts.refusals import restart_refusals
 from steps.cluster.operations.restarts.set_primary import require_settled
 from steps.cluster.state.cluster_set import ClusterSet, read_cluster_set, require_writable
 from steps.cluster.state.facts.read_facts import read_facts
 from steps.cluster.state.operator.accounts import foreign_accounts
 from steps.cluster.state.topology import read_topology
 from steps.cluster.state.waiting import read_settled_cluster
-from steps.compat.rolling_restart import refusals as restart_refusals
 from steps.core.errors import Refused, StepError, Temporary
 from steps.drills import guards
 from steps.drills.faults.registry import FAULTS
@@ -79,7 +79,7 @@ def role_of(server):
 def run(step, *arguments):
     """Run a step's function with the defaults of its options."""
     options = step.make_context(step.name, ["--namespace=tiphys", "--cluster=demo", "--workflow=run", *arguments])
-    return step.function(**options.params)
+    return step.call(**options.params)
 
 
 @pytest.mark.variation
@@ -111,7 +111,9 @@ def test_replica_cluster_refuses_writes_and_planned_switches(cluster, join):
     for refused in (
         lambda: require_writable(snapshot.topology, ROOT),
         lambda: find_primary(cluster, "demo"),
-        lambda: load_sample_data.function("tiphys", "demo", schema="s", rows=10, seed=1, parallel=1, replace=False),
+        lambda: load_sample_data.call(
+            namespace="tiphys", cluster="demo", schema="s", rows=10, seed=1, parallel=1, replace=False
+        ),
         lambda: require_settled(snapshot, "demo-0"),
         lambda: archive_step._archive(cluster, None, watch, None, 1),
         lambda: run(set_config, "--settings=group_replication_transaction_size_limit=1000000"),
@@ -119,7 +121,8 @@ def test_replica_cluster_refuses_writes_and_planned_switches(cluster, join):
     ):
         with pytest.raises(Refused, match=REPLICA):
             refused()
-    assert any(REPLICA in reason for reason in restart_refusals(snapshot, "run", measure=False, allow_outage=True))
+    reasons = restart_refusals("tiphys", snapshot, ROOT, ["demo-0"], allow_outage=True)
+    assert any(REPLICA in reason for reason in reasons)
 
 
 def test_routes_of_a_replica_cluster_are_not_judged(cluster, join):

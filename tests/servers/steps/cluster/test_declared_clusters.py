@@ -114,7 +114,9 @@ def test_pruning_and_game_days_work_with_the_roles_of_0_1_0(team, forbid, old_te
     cluster = add_cluster(team, "db", drills="allowed", environment="production")
     forbid()
     assert with_declared(team, cluster, strict=True) == cluster
-    assert game_day_preflight.function(team.namespace, "db", "day", "switchover", False, False).needs_approval
+    assert game_day_preflight.call(
+        namespace=team.namespace, cluster="db", workflow="day", drills="switchover", allow_outage=False, dry_run=False
+    ).needs_approval
 
 
 @pytest.mark.parametrize(("version", "reason"), [("", "db has opted out"), ("0.2.0", "")])
@@ -158,7 +160,7 @@ def test_pruning_is_refused_if_the_retention_rules_may_be_misspelled(team):
     declare(team, db="annotations: {tiphys.dev/prune-backup: keep-monthly=120}")
     context = prune_backups.make_context("prune", [f"--namespace={team.namespace}", "--cluster=db"])
     with pytest.raises(Refused, match="did you mean tiphys.dev/prune-backups"):
-        prune_backups.function(**context.params)
+        prune_backups.call(**context.params)
 
 
 def test_declared_application_url_is_used(team):
@@ -183,11 +185,17 @@ def test_game_day_of_a_declared_production_cluster_needs_approval_and_fails_clos
     monkeypatch.setattr(steady_state, "check_steady_state", lambda *_: SimpleNamespace(lacking=[], summary="steady"))
     add_cluster(team, "db", drills="allowed", environment="test")
     declare(team, db="labels: {environment: production}")
-    arguments = (team.namespace, "db", "day", "switchover", False, False)
-    assert game_day_preflight.function(*arguments).needs_approval
+    options = {
+        "namespace": team.namespace,
+        "cluster": "db",
+        "workflow": "day",
+        "drills": "switchover",
+        "dry_run": False,
+    }
+    assert game_day_preflight.call(**options).needs_approval
     forbid()
     with pytest.raises(Refused, match="tiphys-clusters cannot be read"):
-        game_day_preflight.function(*arguments)
+        game_day_preflight.call(**options)
 
 
 def test_drill_guards_use_the_declaration_and_fail_closed(team, forbid, monkeypatch):

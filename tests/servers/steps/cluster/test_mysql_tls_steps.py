@@ -81,7 +81,16 @@ def incident(kube: Kube, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cal
     kube.patch("innodbclusters", "demo", {"status": {"createTime": "2026-01-01T00:00:00Z"}}, subresource="status")
 
     def run() -> dict[str, Any]:
-        return json.loads(incident_report.function("tiphys", "demo", "", "1h", 45, "mysql-operator").json.read_text())
+        return json.loads(
+            incident_report.call(
+                namespace="tiphys",
+                cluster="demo",
+                reason="",
+                since="1h",
+                wait_seconds=45,
+                operator_namespace="mysql-operator",
+            ).json.read_text()
+        )
 
     return run
 

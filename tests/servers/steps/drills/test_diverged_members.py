@@ -106,7 +106,7 @@ def advised(kube, errant=None):
 def back_up(**options):
     defaults = {"include": "shop", "exclude": None, "parallel": 1, "method": "tiphys", "server": None}
     limits = {"rate_limit": 0, "lock_timeout": 60, "memory": 256}
-    return backup.function(namespace="tiphys", cluster="demo", **defaults | limits | options)
+    return backup.call(namespace="tiphys", cluster="demo", **defaults | limits | options)
 
 
 @pytest.mark.variation

@@ -58,7 +58,9 @@ def send(*alerts):
 
 
 def fail(pod="db-0", change="stopped", at=None, grace_seconds=0, ready_since="2026-01-01T00:00:00Z"):
-    return dispatch_failure.function("tiphys", pod, change, at, grace_seconds, ready_since)
+    return dispatch_failure.call(
+        namespace="tiphys", pod=pod, change=change, at=at, grace_seconds=grace_seconds, ready_since=ready_since
+    )
 
 
 def check(kube, primary, cluster="db"):

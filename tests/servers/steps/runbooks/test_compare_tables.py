@@ -58,7 +58,7 @@ def compared(group, kube, monkeypatch):
 
     def call(**values):
         defaults = {"workflow": "run", "include": None, "exclude": None, "rate_limit": 0, "dry_run": False}
-        return step.compare_members.function(namespace=kube.namespace, cluster="demo", **defaults | values)
+        return step.compare_members.call(namespace=kube.namespace, cluster="demo", **defaults | values)
 
     return call
 

@@ -92,7 +92,7 @@ def back_up(bucket, cluster, without=(), **fields):
 
 def deploy(kube, cluster="shop", **parameters):
     with pytest.raises(Waiting):
-        step.deploy_cluster.function(namespace="tiphys", cluster=cluster, **parameters)
+        step.deploy_cluster.call(namespace="tiphys", cluster=cluster, **parameters)
     return kube.cluster(cluster)
 
 

@@ -39,7 +39,7 @@ def refused_before(kube: Kube, name: str, **more: bool) -> None:
 def deploy(name: str, **more: Any) -> None:
     given = {"version": None, "mycnf": None, "storage": "5Gi", "timeout_seconds": 120, "servers": 1, "routers": 1}
     kept = dict.fromkeys(("environment", "drills", "backups"), "keep")
-    deploy_cluster.function(namespace="tiphys", cluster=name, **{**given, **kept, **more})
+    deploy_cluster.call(namespace="tiphys", cluster=name, **{**given, **kept, **more})
 
 
 def test_rejection_fails_with_the_operators_message_and_advice(kube: Kube) -> None:

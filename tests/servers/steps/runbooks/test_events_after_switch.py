@@ -88,8 +88,13 @@ def test_other_failover_is_found_backed_up_as_intended_and_repaired(group, kube,
     (finding,) = event_findings(kube)
     (advice,) = finding.advice
     assert finding.seen.endswith(": s.tické") and (advice.runbook, advice.risk) == ("repair-cluster", Risk.NONE)
-    assert "events: s.tické." in repair_preflight.function("tiphys", "demo", "run-1", **DECISIONS, dry_run=True).plan
-    repaired = repair_cluster.function("tiphys", "demo", "run-1", **DECISIONS, timeout_seconds=60, kept_gtids=None)
+    assert (
+        "events: s.tické."
+        in repair_preflight.call(namespace="tiphys", cluster="demo", workflow="run-1", **DECISIONS, dry_run=True).plan
+    )
+    repaired = repair_cluster.call(
+        namespace="tiphys", cluster="demo", workflow="run-1", **DECISIONS, timeout_seconds=60, kept_gtids=None
+    )
     assert "enable the scheduled events s.tické" in repaired.summary
     assert_ticks(group[2])
     assert sql(group[2], STATUS) == RUNNING and not event_findings(kube)
@@ -119,7 +124,9 @@ def forget_status(server):
 def test_person_decides_if_no_member_knows_the_status(group, kube):
     fail_over(group[1])
     forget_status(group[0])
-    repair_cluster.function("tiphys", "demo", "run-1", **DECISIONS, timeout_seconds=60, kept_gtids=None)
+    repair_cluster.call(
+        namespace="tiphys", cluster="demo", workflow="run-1", **DECISIONS, timeout_seconds=60, kept_gtids=None
+    )
     assert sql(group[1], STATUS) == STOPPED
     (finding,) = event_findings(kube)
     off, tick = (shlex.split(command) for command in finding.advice[0].manual.splitlines()[1:])
@@ -156,7 +163,9 @@ def test_event_in_a_read_only_schema_is_a_warning_with_a_cure(group, kube, capsy
             enable_events(kube, "demo", only_recorded=False)
     finally:
         sql(group[1], "ALTER SCHEMA s READ ONLY = 0")
-    repair_cluster.function("tiphys", "demo", "run-1", **DECISIONS, timeout_seconds=60, kept_gtids=None)
+    repair_cluster.call(
+        namespace="tiphys", cluster="demo", workflow="run-1", **DECISIONS, timeout_seconds=60, kept_gtids=None
+    )
     assert sql(group[1], STATUS) == RUNNING
 
 

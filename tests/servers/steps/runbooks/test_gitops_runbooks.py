@@ -61,7 +61,17 @@ def self_heal(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def scale(servers: int | None, routers: int | None, *, dry_run: bool) -> Any:
-    return scale_cluster.function("tiphys", "demo", servers, routers, False, False, dry_run, 10, "scale-1")
+    return scale_cluster.call(
+        namespace="tiphys",
+        cluster="demo",
+        servers=servers,
+        routers=routers,
+        delete_claims=False,
+        allow_outage=False,
+        dry_run=dry_run,
+        timeout_seconds=10,
+        workflow="scale-1",
+    )
 
 
 def test_scale_dry_run_prints_only_the_fields_that_change() -> None:
@@ -81,7 +91,16 @@ def test_reverted_scaling_fails_with_the_cause(servers: int | None, routers: int
 @pytest.mark.variation
 def test_set_config_prints_the_mycnf_that_it_stores(kube: Kube) -> None:
     def run(settings: str, dry_run: bool = False) -> str:
-        return str(set_config.function("tiphys", "demo", "config-1", settings, 0, dry_run).git_change)
+        return str(
+            set_config.call(
+                namespace="tiphys",
+                cluster="demo",
+                workflow="config-1",
+                settings=settings,
+                member_timeout_seconds=0,
+                dry_run=dry_run,
+            ).git_change
+        )
 
     try:
         planned, applied = run("long_query_time=3", dry_run=True), run("long_query_time=3")
@@ -97,14 +116,18 @@ def test_set_config_prints_the_mycnf_that_it_stores(kube: Kube) -> None:
 @pytest.mark.variation
 def test_upgrade_is_refused_until_the_sync_is_declared_paused(kube: Kube) -> None:
     def check(**options: Any) -> Any:
-        return check_upgrade.function("tiphys", "demo", "upgrade-1", make_backup=False, **UPGRADE, **options)
+        return check_upgrade.call(
+            namespace="tiphys", cluster="demo", workflow="upgrade-1", make_backup=False, **UPGRADE, **options
+        )
 
     before = kube.cluster("demo")
     with pytest.raises(Refused, match="argocd app set shop") as refused:
         check(dry_run=True)
     assert f"serverVersion: {INSTALLED}" in refused.value.outputs.git_change
     with pytest.raises(Refused, match="argocd app set shop"):
-        upgrade_cluster.function("tiphys", "demo", "upgrade-1", member_timeout_seconds=0, **UPGRADE)
+        upgrade_cluster.call(
+            namespace="tiphys", cluster="demo", workflow="upgrade-1", member_timeout_seconds=0, **UPGRADE
+        )
     assert kube.cluster("demo") == before
     assert f"serverVersion: {INSTALLED}" in check(dry_run=True, sync_paused=True).git_change
     real = check(dry_run=False, sync_paused=True)
@@ -115,5 +138,12 @@ def test_upgrade_is_refused_until_the_sync_is_declared_paused(kube: Kube) -> Non
 def test_upgrade_reverted_at_once_restarts_no_server(kube: Kube) -> None:
     before = kube.servers("demo")
     with pytest.raises(StepError, match=f"from {INSTALLED} to {PREVIOUS} during the upgrade, probably by Argo CD"):
-        upgrade_cluster.function("tiphys", "demo", "upgrade-1", member_timeout_seconds=0, sync_paused=True, **UPGRADE)
+        upgrade_cluster.call(
+            namespace="tiphys",
+            cluster="demo",
+            workflow="upgrade-1",
+            member_timeout_seconds=0,
+            sync_paused=True,
+            **UPGRADE,
+        )
     assert kube.servers("demo") == before and cluster_lock.read(kube.cluster("demo")) is None

@@ -48,7 +48,9 @@ def import_file(db, bucket, monkeypatch):
     monkeypatch.setattr(import_step, "find_primary", lambda *_: Target(MEMBER, ROOT))
     monkeypatch.setattr(import_step.Bucket, "from_environment", lambda: bucket)
     upload = upload_file(bucket, [DUMP], None)
-    return lambda file=upload, **more: import_step.import_sql.function("tiphys", "demo", "run", file, "shop", **more)
+    return lambda file=upload, **more: import_step.import_sql.call(
+        namespace="tiphys", cluster="demo", workflow="run", file=file, schema="shop", **more
+    )
 
 
 def test_import_is_refused_if_it_would_replace_another_table(db, import_file, approve):
@@ -93,7 +95,9 @@ def test_import_is_refused_before_the_approval_if_a_table_exists(db, import_file
 
 
 def load_sample(seed=1, rows=1000):
-    return sample_step.load_sample_data.function("tiphys", "demo", rows, "shop", seed, 1, True)
+    return sample_step.load_sample_data.call(
+        namespace="tiphys", cluster="demo", rows=rows, schema="shop", seed=seed, parallel=1, replace=True
+    )
 
 
 def test_sample_load_is_refused_if_it_would_move_another_table(db, approve):
@@ -124,7 +128,7 @@ def test_sample_load_moves_a_table_that_has_grown_and_can_be_retried(db, approve
 def deploy(monkeypatch):
     """A function that asks for five servers, and raises Killed once the InnoDBCluster is changed."""
     monkeypatch.setattr(deploy_step, "wait_until", lambda *_, **__: die())
-    return lambda: deploy_step.deploy_cluster.function("tiphys", "demo", servers=5, routers=1)
+    return lambda: deploy_step.deploy_cluster.call(namespace="tiphys", cluster="demo", servers=5, routers=1)
 
 
 def test_deployment_is_refused_if_it_would_also_add_routers(kube, deploy, approve):

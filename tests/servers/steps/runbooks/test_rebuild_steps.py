@@ -100,12 +100,12 @@ def is_locked(kube):
 
 
 def preflight(member="2", accept=None, dry_run=False):
-    return rebuild_preflight.function(**TARGET, member=member, accept=accept, dry_run=dry_run)
+    return rebuild_preflight.call(**TARGET, member=member, accept=accept, dry_run=dry_run)
 
 
 def rebuild(plan, accept=None, seconds=0):
     planned = {"claim_uid": plan.claim_uid, "errant_gtids": plan.errant_gtids}
-    return rebuild_member.function(**TARGET, member=POD, accept=accept, timeout_seconds=seconds, **planned)
+    return rebuild_member.call(**TARGET, member=POD, accept=accept, timeout_seconds=seconds, **planned)
 
 
 def killed(monkeypatch, plan, resource):
@@ -434,8 +434,16 @@ def test_rebuild_releases_the_lock_only_if_it_completes_the_rollback(kube, pods,
 
 
 def scale_down(delete_claims=True, seconds=60, dry_run=False):
-    return scale_step.scale_cluster.function(
-        "tiphys", "demo", 2, None, delete_claims, True, dry_run, seconds, "scale-1"
+    return scale_step.scale_cluster.call(
+        namespace="tiphys",
+        cluster="demo",
+        servers=2,
+        routers=None,
+        delete_claims=delete_claims,
+        allow_outage=True,
+        dry_run=dry_run,
+        timeout_seconds=seconds,
+        workflow="scale-1",
     )
 
 

@@ -42,13 +42,20 @@ BOOTSTRAP = "group_replication_bootstrap_group"
 
 
 def preflight(**decisions):
-    return repair_preflight.function("tiphys", "demo", "run-1", **NO_DECISIONS | decisions, dry_run=True)
+    return repair_preflight.call(
+        namespace="tiphys", cluster="demo", workflow="run-1", **NO_DECISIONS | decisions, dry_run=True
+    )
 
 
 def repair(timeout_seconds=600, **decisions):
     options = NO_DECISIONS | decisions
-    return repair_cluster.function(
-        "tiphys", "demo", "run-1", **options, timeout_seconds=timeout_seconds, kept_gtids=None
+    return repair_cluster.call(
+        namespace="tiphys",
+        cluster="demo",
+        workflow="run-1",
+        **options,
+        timeout_seconds=timeout_seconds,
+        kept_gtids=None,
     )
 
 
@@ -193,7 +200,7 @@ def test_approval_for_a_running_group_does_not_cover_its_restart(kube, tmp_path,
     monkeypatch.setattr(plan, "OPERATOR_SECONDS", 0)
 
     def ask():
-        return repair_preflight.function("tiphys", "demo", "run-1", dry_run=False)
+        return repair_preflight.call(namespace="tiphys", cluster="demo", workflow="run-1", dry_run=False)
 
     with own_group(kube, tmp_path, 1) as (server,):
         kube.label("innodbclusters", "demo", {"tiphys.dev/environment": "production"})

@@ -77,7 +77,7 @@ class Servers:
 
     def resize(self, storage="20Gi", **options):
         values = {"timeout_seconds": 60, "restart_after_seconds": 600, "allow_outage": False, "dry_run": False}
-        return step.resize_storage.function(
+        return step.resize_storage.call(
             namespace="tiphys", cluster=self.name, workflow=self.name, storage=storage, **values | options
         )
 

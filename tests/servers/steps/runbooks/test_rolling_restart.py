@@ -18,7 +18,6 @@ from steps.cluster.operations.restarts.restart_plan import Method, RestartOption
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.topology import read_topology
 from steps.cluster.state.waiting import read_cluster
-from steps.compat.rolling_restart import NAME
 from steps.core.errors import Refused, StepError, VerdictAborted
 from steps.runbooks.rolling_restart.step import RollingRestartOutputs, rolling_restart
 from tests.help.cluster.group_kubelet import Kubelet, primary, started
@@ -50,7 +49,7 @@ def kubelet(group: list[Server], kube: Kube) -> Iterator[Kubelet]:
 
 
 def acquire_lock(kube: Kube) -> None:
-    cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock(RUN, NAME, cluster_lock.now()))
+    cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock(RUN, "rolling-restart", cluster_lock.now()))
 
 
 def run(kubelet: Kubelet, options: RestartOptions, **more: Any) -> list[RestartEvent]:
@@ -61,7 +60,7 @@ def run(kubelet: Kubelet, options: RestartOptions, **more: Any) -> list[RestartE
 
 def test_each_server_restarts_once_and_the_primary_last(kubelet: Kubelet) -> None:
     before, old = started(kubelet), primary(kubelet.kube)
-    done = rolling_restart.function(
+    done = rolling_restart.call(
         namespace="tiphys",
         cluster="demo",
         workflow=RUN,
@@ -126,7 +125,9 @@ def test_restart_takes_the_rules_for_sessions_from_its_lock(kubelet):
     old = primary(kubelet.kube)
     others = dict.fromkeys(set(kubelet.servers) - {old}, "an earlier identity")
     state = SwitchRules(transaction_seconds=None).lock_state()
-    cluster_lock.acquire(kubelet.kube, "demo", cluster_lock.ClusterLock(RUN, NAME, cluster_lock.now(), state))
+    cluster_lock.acquire(
+        kubelet.kube, "demo", cluster_lock.ClusterLock(RUN, "rolling-restart", cluster_lock.now(), state)
+    )
     with busy_schema(kubelet.servers[old]) as sessions:
         idle = sessions.hold(kubelet.servers[old], "LOCK TABLES stock READ")
         with pytest.raises(Refused, match=f"session {idle.connection_id} of app"):

@@ -72,7 +72,7 @@ def kube(group: list[Server], own_api: ApiServer, monkeypatch: pytest.MonkeyPatc
 
 def rotate(accounts: str, workflow: str = "", **options: Any) -> Any:
     values = {"discard_old": False, "allow_outage": False, "timeout_seconds": 60, "dry_run": False, **options}
-    return step.rotate_credentials.function(
+    return step.rotate_credentials.call(
         namespace="tiphys", cluster="demo", workflow=workflow or next(RUNS), accounts=accounts, **values
     )
 

@@ -38,7 +38,17 @@ def outside_a_workflow(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def scale(servers: int = 4, *, dry_run: bool = False, **options: Any) -> Any:
-    return scale_step.scale_cluster.function("tiphys", "demo", servers, None, False, False, dry_run, 60, **options)
+    return scale_step.scale_cluster.call(
+        namespace="tiphys",
+        cluster="demo",
+        servers=servers,
+        routers=None,
+        delete_claims=False,
+        allow_outage=False,
+        dry_run=dry_run,
+        timeout_seconds=60,
+        **options,
+    )
 
 
 def holder(kube: Kube) -> str | None:

@@ -115,7 +115,7 @@ def sql(pods: Pods, pod: str, *statements: str) -> list[tuple[Any, ...]]:
 
 
 def run(settings: str | None, *, dry_run: bool = False, workflow: str = RUN) -> SetConfigOutputs:
-    done = set_config.function(
+    done = set_config.call(
         namespace="tiphys",
         cluster="demo",
         workflow=workflow,

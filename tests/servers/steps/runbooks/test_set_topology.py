@@ -56,7 +56,7 @@ SEEN_AFTER_SECONDS = 0.3
 
 def change(mode: str, **given: Any) -> SetTopologyOutputs:
     values = {"workflow": "run-1", "primary": None, "lifetime": None, "accept": None, "dry_run": False, **given}
-    outputs = set_topology.function(namespace="tiphys", cluster="demo", mode=mode, timeout_seconds=60, **values)
+    outputs = set_topology.call(namespace="tiphys", cluster="demo", mode=mode, timeout_seconds=60, **values)
     assert isinstance(outputs, SetTopologyOutputs)
     return outputs
 
@@ -135,12 +135,12 @@ def _wait_for_value(server: Server, sql: str, wanted: int) -> None:
 def test_other_runbooks_are_refused_in_multi_primary_mode(kube: Kube) -> None:
     change("multi-primary")
     with pytest.raises(Refused, match="mode=single-primary"):
-        switch_primary.function(
+        switch_primary.call(
             namespace="tiphys", cluster="demo", workflow="switch-1", to=None, measure=False, dry_run=False,
             transaction_seconds=20, timeout_seconds=30, app_url=None, app_verify_tls=True,
         )  # fmt: skip
     with pytest.raises(Refused, match="mode=single-primary"):
-        scale_cluster.function(
+        scale_cluster.call(
             namespace="tiphys", cluster="demo", servers=None, routers=2, delete_claims=False, allow_outage=False,
             dry_run=False, timeout_seconds=30,
         )  # fmt: skip

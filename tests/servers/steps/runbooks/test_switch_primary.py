@@ -235,7 +235,7 @@ def test_failed_switch_reports_the_actual_primary(kube, monkeypatch):
 def test_rolling_restart_ignores_read_replicas(kube: Kube) -> None:
     given = {"method": "pod", "since": None, "member_timeout_seconds": 0, "measure": False, **NO_APP}
     target = {"namespace": "tiphys", "cluster": "demo", "workflow": "mine"}
-    outputs = rolling_restart.function(**target, **given, dry_run=True)
+    outputs = rolling_restart.call(**target, **given, dry_run=True)
     assert "demo-2" in outputs.summary and "demo-reports" not in outputs.summary
 
 
@@ -275,7 +275,7 @@ def test_refused_dry_run_fails_like_the_real_run_and_returns_its_plan(
         errors = []
         for dry_run in (False, True):
             with pytest.raises(Refused, match=r"Refused, nothing was changed: .*workflow 'drill-1'") as refused:
-                runbook.function(**target, **given, dry_run=dry_run)
+                runbook.call(**target, **given, dry_run=dry_run)
             errors.append(refused.value)
     finally:
         cluster_lock.release(kube, "demo", "drill-1")

@@ -99,7 +99,7 @@ def diverge(group, number):
 
 
 def run_step(step, *arguments):
-    return step.function(**step.make_context(step.name, ["--workflow=run-1", *arguments]).params)
+    return step.call(**step.make_context(step.name, ["--workflow=run-1", *arguments]).params)
 
 
 def run_advice():
@@ -111,7 +111,17 @@ def run_advice():
 
 
 def set_mode(mode, primary=None, *, dry_run=False):
-    return set_topology.function("tiphys", "demo", "mode-1", mode, primary, None, None, 120, dry_run)
+    return set_topology.call(
+        namespace="tiphys",
+        cluster="demo",
+        workflow="mode-1",
+        mode=mode,
+        primary=primary,
+        lifetime=None,
+        accept=None,
+        timeout_seconds=120,
+        dry_run=dry_run,
+    )
 
 
 def drill_choice(kube):
@@ -286,7 +296,17 @@ def test_runs_are_refused_if_only_unsound_members_could_take_over(kube, group):
         with pytest.raises(Refused, match="nothing was changed: demo-1 .*demo-2 .*accept=divergence"):
             switch(dry_run=dry_run)
         with pytest.raises(Refused, match="nothing was changed: demo-1 .*demo-2 "):
-            rolling_restart.function("tiphys", "demo", "run-1", "pod", None, 0, False, **NO_APP, dry_run=dry_run)
+            rolling_restart.call(
+                namespace="tiphys",
+                cluster="demo",
+                workflow="run-1",
+                method="pod",
+                since=None,
+                member_timeout_seconds=0,
+                measure=False,
+                **NO_APP,
+                dry_run=dry_run,
+            )
         with pytest.raises(Refused, match="nothing was changed: demo-1 .*every member a primary"):
             set_mode("multi-primary", dry_run=dry_run)
     with pytest.raises(Refused, match="accept=divergence"):
@@ -317,7 +337,16 @@ def test_dry_runs_that_would_restart_the_primary_are_refused_if_only_unsound_mem
 
 
 def scale_to_two():
-    return scale_cluster.function("tiphys", "demo", 2, None, False, False, True, 60)
+    return scale_cluster.call(
+        namespace="tiphys",
+        cluster="demo",
+        servers=2,
+        routers=None,
+        delete_claims=False,
+        allow_outage=False,
+        dry_run=True,
+        timeout_seconds=60,
+    )
 
 
 @pytest.mark.variation

@@ -10,6 +10,7 @@ import pytest
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator.images import pause_updates, resume_updates, updates_paused
+from steps.cluster.model.resource import Cluster
 from steps.cluster.state.topology import Member, Topology
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.errors import StepError, VerdictAborted
@@ -65,7 +66,7 @@ def test_run_interrupted_during_rollback_continues_the_rollback(kube: Kube, monk
     monkeypatch.setattr(RollingUpgrade, "apply", lambda roll: None)
     given = {"backup_max_age": "0", "accept": None, "measure": False, "member_timeout_seconds": 0}
     with pytest.raises(StepError, match=r"a-2 did not rejoin\. It was rolled back to 9\.7\.3\."):
-        upgrade_cluster.upgrade_cluster.function(
+        upgrade_cluster.upgrade_cluster.call(
             namespace="tiphys", cluster="a", workflow="upgrade-1", version="9.7.4", **given
         )
     assert noted(kube) == []
@@ -96,7 +97,7 @@ def pod(kube: Kube, name: str, version: str, *, ready: bool) -> dict[str, Any]:
 
 def snapshot(pods: list[dict[str, Any]], online: list[str]) -> ClusterSnapshot:
     members = tuple(Member(item, item, 3306, "ONLINE", "SECONDARY", "9.7.4", item) for item in online)
-    return ClusterSnapshot({}, pods, [], Topology("a", 3, members))
+    return ClusterSnapshot(Cluster({}), pods, [], Topology("a", 3, members))
 
 
 def test_unready_pod_of_an_online_member_is_not_deleted_with_a_failed_one(kube: Kube) -> None:

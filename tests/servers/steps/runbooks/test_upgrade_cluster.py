@@ -26,7 +26,7 @@ pytestmark = pytest.mark.timeout(900)
 
 def check(version: str, **more: Any) -> CheckUpgradeOutputs:
     given = {"backup_max_age": "0", "make_backup": False, "accept": None, "measure": False, "dry_run": False, **more}
-    done = check_upgrade.function(namespace="tiphys", cluster="demo", workflow=RUN, version=version, **given)
+    done = check_upgrade.call(namespace="tiphys", cluster="demo", workflow=RUN, version=version, **given)
     assert isinstance(done, CheckUpgradeOutputs)
     return done
 

@@ -15,6 +15,7 @@ import pytest
 
 from steps.backups.catalog.listing import Backup, Catalog, Verification
 from steps.backups.status.backups import backup_status, judge_backups
+from steps.cluster.model.resource import Cluster
 from steps.orchestration.inspection.outputs import cluster_metrics
 from tests.help.tiphys.promtool import DAY, END, HOUR, MINUTE, Controller, Promtool, promtool, rendered_rules
 from tiphys.monitoring.dashboard import PANELS, dashboard
@@ -284,7 +285,7 @@ def test_backup_alerts_fire_exactly_if_the_check_has_a_finding(promtool: Promtoo
         found = [listed_backup(now - timedelta(hours=hours), verdict) for hours, verdict in state]
         meta = {"name": "shop", "namespace": "team", "labels": {"tiphys.dev/backups": label}}
         meta["creationTimestamp"] = (now - timedelta(hours=age)).isoformat()
-        status = backup_status({"metadata": meta}, Catalog(now, found), timedelta(hours=limit))
+        status = backup_status(Cluster({"metadata": meta}), Catalog(now, found), timedelta(hours=limit))
         (entry,) = json.loads(cluster_metrics([], [], {"shop": status}))
         values = {key: int(value) for key, value in entry.items() if key != "cluster"}
         histories.append(History(f"case-{number}").hourly(HOURS[-2:], **values))
@@ -358,7 +359,7 @@ def test_verification_alerts_last_until_a_pass(promtool: Promtool) -> None:
         found = [listed_backup(datetime.fromtimestamp(day * DAY, UTC), verdict) for day, verdict in verdicts]
         meta = {"name": "shop", "namespace": "team", "labels": {"tiphys.dev/backups": label}}
         meta["creationTimestamp"] = datetime.fromtimestamp(created * DAY, UTC).isoformat()
-        status = backup_status({"metadata": meta}, Catalog(datetime.fromtimestamp(end, UTC), found))
+        status = backup_status(Cluster({"metadata": meta}), Catalog(datetime.fromtimestamp(end, UTC), found))
         (entry,) = json.loads(cluster_metrics([], [], {"shop": status}))
         values = {key: int(value) for key, value in entry.items() if key != "cluster"}
         return History(name).restart(3 * DAY).hourly([end - HOUR], **values)

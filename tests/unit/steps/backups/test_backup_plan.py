@@ -198,7 +198,7 @@ def test_method_operator_rejects_unsupported_options(option: dict[str, object]) 
         "memory": 256,
     }
     with pytest.raises(BadParameters, match="method=operator"):
-        backup.function(namespace="tiphys", cluster="demo", method="operator", **given | option)
+        backup.call(namespace="tiphys", cluster="demo", method="operator", **given | option)
 
 
 def test_readers_and_part_size_fit_the_memory_limit() -> None:

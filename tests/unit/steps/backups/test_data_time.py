@@ -9,6 +9,7 @@ from steps.backups.catalog.listing import Catalog, parse_backup
 from steps.backups.dump_format.manifest import Manifest
 from steps.backups.scratch.records import VerificationRequest
 from steps.backups.status.backups import backup_status
+from steps.cluster.model.resource import Cluster
 from steps.runbooks.start_for_clusters.step import age_problem
 from steps.runbooks.upgrade_cluster.preflight import _backup, parse_request
 from steps.runbooks.verify_backup.step import with_manifest
@@ -23,7 +24,7 @@ def test_guards_and_rpo_use_the_time_of_the_data(complete_until, hours):
     stored = Manifest("b", "db", "team", "", "", "9.7.4", "", begin, begin, {}, complete_until=complete_until).dump()
     assert (b"completeUntil" in stored) == bool(complete_until)
     catalog = Catalog(NOW, [parse_backup("b", json.loads(stored))])
-    assert backup_status({"metadata": {"name": "db", "namespace": "team"}}, catalog).newest == hours * HOUR
+    assert backup_status(Cluster({"metadata": {"name": "db", "namespace": "team"}}), catalog).newest == hours * HOUR
     assert bool(age_problem(catalog, catalog.backups, "backup", 24 * HOUR, False)) == (hours > 24)
     upgrade = parse_request("9.7.4", "24h", False, None, False)
     assert bool(_backup("db", "team", upgrade, catalog, upgrade.version)[1]) == (hours > 24)

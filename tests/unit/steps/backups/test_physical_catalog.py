@@ -8,6 +8,7 @@ import pytest
 from steps.backups.catalog.retention import Candidate, RetentionRules, decide
 from steps.backups.physical import protocol
 from steps.backups.physical.protocol import Kind, Locator, Stage, State, UnknownFormat
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import BadParameters
 from steps.orchestration.schedules.start import new_workflow, weekly_workflow
 from tiphys.doctor.check_backup_key import with_physical_backups
@@ -22,7 +23,7 @@ TEMPLATE = {
 
 def cluster(nightly="method=physical", weekly=""):
     annotations = {"tiphys.dev/backup": nightly, "tiphys.dev/weekly-backup": weekly}
-    return {"metadata": {"name": "shop", "labels": {"tiphys.dev/backups": "on"}, "annotations": annotations}}
+    return Cluster({"metadata": {"name": "shop", "labels": {"tiphys.dev/backups": "on"}, "annotations": annotations}})
 
 
 def parameters(run):

@@ -102,8 +102,12 @@ def test_gtids_outside_the_bounds_fail_the_restore(executed):
 
 
 def test_finished_restore_is_resumed_only_by_its_own_run():
-    cluster = {"metadata": {"annotations": {BACKUP_ANNOTATION: "b"}}}
-    assert (unfinished_backup(cluster), unfinished_backup({"metadata": {}}), unfinished_backup(None)) == ("b", "", "")
+    cluster = Cluster({"metadata": {"annotations": {BACKUP_ANNOTATION: "b"}}})
+    assert (unfinished_backup(cluster), unfinished_backup(Cluster({"metadata": {}})), unfinished_backup(None)) == (
+        "b",
+        "",
+        "",
+    )
     cluster["metadata"]["annotations"][FINISHED_ANNOTATION] = "run"
     assert [unfinished_backup(cluster, run) for run in ("run", "other", "")] == ["b", "", ""]
 
@@ -260,7 +264,19 @@ def test_new_cluster_does_not_write_the_keyring_file_of_its_source(monkeypatch, 
     monkeypatch.setattr(NewCluster, "plan", lambda new, _: (new.wanted, SourceSpec.of(resource)))
     monkeypatch.setattr(step, "checked_copy", lambda _, name, source, wanted, __: copy_of(source, name, wanted))
     monkeypatch.setattr(step, "seed", lambda *arguments, **_: built.extend(arguments[-1]()))
-    step.clone_backup.function("other", name, "b", "backup", 1, 0, "5Gi", None, None, "test", "allowed")
+    step.clone_backup.call(
+        namespace="other",
+        cluster=name,
+        backup="b",
+        like="backup",
+        servers=1,
+        routers=0,
+        storage="5Gi",
+        version=None,
+        mycnf=None,
+        environment="test",
+        drills="allowed",
+    )
     assert built[0]["spec"]["keyring"]["file"]["fileName"] == f"keys-{name}"
 
 

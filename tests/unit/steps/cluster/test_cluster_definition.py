@@ -9,6 +9,7 @@ import click
 import pytest
 
 from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import (
     SETTINGS,
     ClusterRequest,
@@ -151,8 +152,8 @@ def test_refused_settings_create_no_objects() -> None:
 def test_drill_permission_comes_from_the_label() -> None:
     assert drills_of(new_cluster("demo", ClusterRequest(3, 2))) == "allowed", "the default of a new cluster"
     assert drills_of(new_cluster("demo", ClusterRequest(3, 2, drills="forbidden"))) == "forbidden"
-    assert drills_of({"metadata": {"labels": {"tiphys.dev/drills": "yes"}}}) == "forbidden"
-    assert drills_of({"metadata": {}}) == "forbidden"
+    assert drills_of(Cluster({"metadata": {"labels": {"tiphys.dev/drills": "yes"}}})) == "forbidden"
+    assert drills_of(Cluster({"metadata": {}})) == "forbidden"
 
 
 def test_backup_label_is_set_only_on_request() -> None:

@@ -10,6 +10,7 @@ from steps.backups.catalog.verifications import Verification
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
 from steps.cluster.health.finding import Finding, health
 from steps.cluster.health.members import SINGLE, judge_mode, judge_pods
+from steps.cluster.model.resource import Cluster
 from steps.cluster.state.facts.outage import Outage
 from steps.cluster.state.facts.values import Facts, OpenRestore, Queues, Route, Server
 from steps.cluster.state.operator.pending_work import PendingWork
@@ -186,7 +187,7 @@ def protected(*hours: float, days: float = 90, proven: float | None = 100, **lab
     created = (NOW - timedelta(days=days)).isoformat()
     meta = {"name": "demo", "namespace": "tiphys", "creationTimestamp": created}
     meta["labels"] = {f"tiphys.dev/{key}": value for key, value in {"backups": "on", **labels}.items()}
-    judged = judge_backups(backup_status({"metadata": meta}, Catalog(NOW, found)))
+    judged = judge_backups(backup_status(Cluster({"metadata": meta}), Catalog(NOW, found)))
     return {item.check: item for item in judged}
 
 
@@ -205,7 +206,7 @@ def test_broken_views_omitted_from_the_latest_backup_are_a_warning() -> None:
     begin = NOW - timedelta(hours=5)
     created = Backup("b0", "demo", "tiphys", begin, begin, 1, 1, "tiphys", None, "", "", omitted=("shop.old",))
     meta = {"name": "demo", "namespace": "tiphys", "labels": {"tiphys.dev/backups": "on"}}
-    judged = judge_backups(backup_status({"metadata": meta}, Catalog(NOW, [created])))
+    judged = judge_backups(backup_status(Cluster({"metadata": meta}), Catalog(NOW, [created])))
     (found,) = (item for item in judged if item.severity == "warning")
     assert found.check == "broken-views" and "b0 does not include shop.old" in found.seen
     assert omitted_lines([created]) == ["  b0: shop.old"]
@@ -223,9 +224,12 @@ def test_disabled_backups_are_reported_only_in_production() -> None:
 
 
 def test_unreadable_s3_is_a_finding_instead_of_an_error() -> None:
-    cluster = {"metadata": {"name": "demo", "namespace": "tiphys", "labels": {"tiphys.dev/backups": "on"}}}
+    cluster = Cluster({"metadata": {"name": "demo", "namespace": "tiphys", "labels": {"tiphys.dev/backups": "on"}}})
     error = read_backups([cluster])
     assert isinstance(error, str) and "no bucket is configured" in error
     (found,) = judge_backups(backup_status(cluster, error))
     assert found.severity == "warning" and "could not be checked: no bucket is configured" in found.seen
-    assert read_backups([{"metadata": {"name": "x"}}]) == "no cluster has scheduled backups or binlog archiving enabled"
+    assert (
+        read_backups([Cluster({"metadata": {"name": "x"}})])
+        == "no cluster has scheduled backups or binlog archiving enabled"
+    )

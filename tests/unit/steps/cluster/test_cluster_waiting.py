@@ -59,7 +59,7 @@ def group(primary: str, *, role: str = "PRIMARY", silent: str = "") -> ClusterSn
     )
     views = {f"demo-{n}": View(f"u{n}", members) for n in range(3) if f"demo-{n}" != silent}
     topology = majority_topology("demo", 3, views, {silent: "connection refused"} if silent else {})
-    return ClusterSnapshot({"metadata": {"name": "demo"}}, [], [], topology)
+    return ClusterSnapshot(Cluster({"metadata": {"name": "demo"}}), [], [], topology)
 
 
 def test_settled_read_waits_for_the_new_primary(monkeypatch, capsys, fast_clock) -> None:
@@ -75,7 +75,7 @@ def test_settled_read_waits_for_the_new_primary(monkeypatch, capsys, fast_clock)
 @pytest.mark.parametrize(
     "snapshot",
     [
-        ClusterSnapshot({}, [], [], majority_topology("demo", 3, {}, {"demo-0": "refused"})),
+        ClusterSnapshot(Cluster({}), [], [], majority_topology("demo", 3, {}, {"demo-0": "refused"})),
         group("ONLINE", role="SECONDARY"),
     ],
     ids=["no quorum", "no primary after all"],

@@ -9,9 +9,9 @@ from steps.drills.faults.drain.other_clusters import clusters_that_block
 
 
 def cluster(**labels):
-    return {
-        "metadata": {"name": "db", "namespace": "shop", "labels": {f"tiphys.dev/{k}": v for k, v in labels.items()}}
-    }
+    return Cluster(
+        metadata={"name": "db", "namespace": "shop", "labels": {f"tiphys.dev/{k}": v for k, v in labels.items()}}
+    )
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,6 @@ from types import SimpleNamespace
 import pytest
 
 from steps.cluster.model.move_record import ANNOTATION, Move, Phase, last_move, store
-from tests.help import PROJECT
 
 ENDED = dict(cluster="db", uid="u", id="i", secret="s", login="l", server="v", has_gtids=True, phase=Phase.DONE)
 
@@ -32,10 +31,3 @@ def test_cut_over_is_remembered_without_any_downtime(has_cut_over):
 def test_released_record_keeps_its_meaning(downtime, has_cut_over):
     record = json.dumps({**ENDED, "downtime": downtime})
     assert last_move(cluster_with({ANNOTATION: record})).has_cut_over is has_cut_over
-
-
-def test_record_has_only_keys_that_0_5_0_accepts():
-    words = (PROJECT / "tests/data/api/0.5.0-2d723fd9.txt").read_text().split()
-    [signature] = [word for word in words if word.startswith("Move(self,*,")]
-    accepted = signature.removesuffix(")").replace("=", "").split(",")
-    assert set(json.loads(stored(Move(**ENDED, has_cut_over=True))[ANNOTATION])) <= set(accepted)

@@ -7,6 +7,7 @@ from steps.backups.dump_format.source_settings import SourceSettings
 from steps.backups.scratch.cluster import scratch_cluster
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.model.resource import Cluster
 from steps.cluster.state.operator.accounts import is_internal
 from steps.drills.report.advice import _routing
 
@@ -55,6 +56,6 @@ def test_router_with_notifications_is_not_advised_to_shorten_its_ttl():
 
 def test_scratch_servers_get_a_short_grace_period_and_keep_the_sources_pod_spec():
     request = VerificationRequest("run", "ns", "shop", "b", "", "full", now())
-    source = {"spec": {"podSpec": {"terminationGracePeriodSeconds": 600, "priorityClassName": "database"}}}
+    source = Cluster({"spec": {"podSpec": {"terminationGracePeriodSeconds": 600, "priorityClassName": "database"}}})
     pod_spec = scratch_cluster("verify-shop", "run", source, None, request)["spec"]["podSpec"]
     assert pod_spec == {"terminationGracePeriodSeconds": 5, "priorityClassName": "database"}

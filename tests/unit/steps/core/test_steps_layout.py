@@ -28,7 +28,7 @@ def test_operator_strings_are_recognized(source):
 
 
 def test_only_the_cluster_package_has_strings_of_the_operator():
-    files = [file for file in STEPS.rglob("*.py") if file.relative_to(STEPS).parts[0] not in ("cluster", "compat")]
+    files = [file for file in STEPS.rglob("*.py") if file.relative_to(STEPS).parts[0] != "cluster"]
     found = {str(file): strings for file in files if (strings := operator_strings(file.read_text()))}
     assert len(files) > 100 and found == {}
 

@@ -8,6 +8,7 @@ import pytest
 from steps.clients.kube.workflows import phase_of
 from steps.cluster.locks.cluster_lock import ANNOTATION, ClusterLock, is_stale, read
 from steps.cluster.model.policy.settings import is_switched_off
+from steps.cluster.model.resource import Cluster
 from steps.cluster.state.topology import Topology
 from steps.core.errors import Refused
 from steps.drills.facts import kill_switch_message
@@ -97,10 +98,10 @@ def test_dry_run_lists_the_plan_and_the_checks() -> None:
 
 
 def test_lock_is_parsed_and_a_corrupt_lock_has_no_owner() -> None:
-    def cluster(text: str) -> dict[str, object]:
-        return {"metadata": {"name": "demo", "annotations": {ANNOTATION: text}}}
+    def cluster(text: str) -> Cluster:
+        return Cluster({"metadata": {"name": "demo", "annotations": {ANNOTATION: text}}})
 
-    assert read({"metadata": {"name": "demo"}}) is None
+    assert read(Cluster({"metadata": {"name": "demo"}})) is None
     found = read(cluster('{"workflow": "w", "fault": "crash", "since": "t", "before": {"primary": "p"}, "new": 1}'))
     assert found == ClusterLock("w", "crash", "t", {"primary": "p"})
     for broken in ("{", "[]", '"x"', "1"):

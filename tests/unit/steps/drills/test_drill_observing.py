@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-from datetime import UTC, datetime
+from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -16,7 +15,6 @@ from steps.cluster.operations.restarts.restart import RestartEvent
 from steps.cluster.operations.restarts.restart_plan import Method, Plan
 from steps.cluster.operations.switching import routers
 from steps.cluster.state.topology import Member
-from steps.compat.rolling_restart import RunSummary
 from steps.core.errors import BadParameters
 from steps.drills.workload.app_endpoint import AppEndpoint
 from steps.drills.workload.downtime import Downtime
@@ -24,6 +22,7 @@ from steps.drills.workload.http_clients import Request
 from steps.drills.workload.http_summary import summarize
 from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement, endpoint_to_watch
 from steps.drills.workload.verification import LostWrite, Verification
+from steps.orchestration.measured import MeasuredRun
 from steps.runbooks.switch_primary import step as switch_primary
 
 
@@ -73,29 +72,34 @@ def test_application_is_monitored_only_if_measure_is_set() -> None:
         endpoint_to_watch(kube, "demo", "http://10.1.2.4/", True, measure=False)
 
 
+@dataclass
+class Run(MeasuredRun):
+    resumed: bool
+    writes: WorkloadMeasurement | None = None
+    impact: MeasuredImpact | None = None
+    events: list[RestartEvent] = field(default_factory=list)
+
+
 @pytest.mark.parametrize("resumed", [False, True])
 def test_resumed_restart_reports_no_totals(resumed: bool) -> None:
     """A resumed run has no measurements of the earlier attempt, so its totals could wrongly show no downtime."""
-    plan = Plan(("demo-2",), "demo-0", (), Method.POD, {"demo-2": 630})
     writes = cast(WorkloadMeasurement, SimpleNamespace(finish=impact))
-    run_summary = RunSummary("demo", plan, datetime.now(UTC), writes=writes, resumed=resumed)
+    run_summary = Run(resumed, writes)
     found = run_summary.measure()
     assert found is not None and found is run_summary.impact
     assert (found.write_downtime, found.lost) == ((None, None) if resumed else (0.4, 0))
 
 
-@pytest.mark.parametrize("resumed", [False, True])
-def test_resumed_restart_counts_servers_stopped_by_the_first_attempt(resumed: bool) -> None:
+def test_resumed_restart_counts_servers_stopped_by_the_first_attempt() -> None:
     plan = Plan(("demo-2", "demo-0"), "demo-1", ("demo-1",), Method.POD, {"demo-2": 630, "demo-0": 630})
-    run_summary = RunSummary("demo", plan, datetime.now(UTC), ("demo-1",), resumed=resumed)
-    run_summary.record(RestartEvent("restarted", "demo-2", "secondary", 1, 1, 9.0))
-    assert "demo: 2 of 3 restarted" in run_summary.summary() and run_summary.restarted == ["demo-1", "demo-2"]
-    run_summary.complete()
-    assert run_summary.restarted == (["demo-1", "demo-0", "demo-2"] if resumed else ["demo-1", "demo-2"])
-    lines = run_summary.summary().splitlines()
-    assert lines[0] == f"demo: {3 if resumed else 2} of 3 restarted (method pod)"
-    assert lines.count("  demo-1 had already been restarted") == 1
-    assert ("  demo-0 had already been restarted" in lines) is resumed
+    run = Run(resumed=True)
+    run.record(RestartEvent("restarted", "demo-2", "secondary", 1, 1, 9.0))
+    assert "demo: 2 of 3 restarted" in run.restart_summary("demo", plan, ["demo-1"])
+    assert run.restart_summary("demo", plan, ["demo-1", "demo-0"]).splitlines()[:3] == [
+        "demo: 3 of 3 restarted (method pod)",
+        "  demo-1 had already been restarted",
+        "  demo-0 had already been restarted",
+    ]
 
 
 @pytest.mark.parametrize(("ready", "message"), [(True, "1 ready Router followed"), (False, "no Router was ready")])

@@ -12,6 +12,7 @@ from eventsources.runbooks import LARGEST_ALERTS
 from eventsources.triggerable import WITHHELD, triggerable
 from sensors import tiphys_triggerable
 from steps.clients.kube.workflows import arguments_of
+from steps.cluster.model.resource import Cluster
 from steps.orchestration.incidents.targets import cluster_of
 from steps.runbooks.dispatch_alerts import rules
 from steps.runbooks.dispatch_alerts.mapping import Action, parse_settings
@@ -113,7 +114,7 @@ def test_own_bus_and_ingress_accept_the_largest_request():
     ],
 )
 def test_pod_or_statefulset_is_mapped_to_its_cluster(pod, statefulset, expected):
-    clusters = [{"metadata": {"name": name}, "spec": {}} for name in ("db", "db-1", "db-router")]
+    clusters = [Cluster({"metadata": {"name": name}, "spec": {}}) for name in ("db", "db-1", "db-router")]
     clusters[0]["spec"]["readReplicas"] = [{"name": "reports"}]
     found = cluster_of(clusters, pod, statefulset)
     assert (found and found["metadata"]["name"]) == expected

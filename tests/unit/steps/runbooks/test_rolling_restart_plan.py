@@ -22,9 +22,7 @@ from steps.cluster.operations.restarts.restart_plan import (
     restart_order,
     server_instance,
 )
-from steps.compat.rolling_restart import describe_dry_run
 from steps.core.errors import BadParameters
-from steps.core.text import WIDTH
 from steps.core.timestamps import format_time
 from steps.runbooks.rolling_restart.step import rolling_restart
 from tests.help.cluster.topology import topology
@@ -165,15 +163,6 @@ def test_plan_lists_each_step_with_its_timeout() -> None:
     assert str(make_plan(RestartOptions(since=datetime(2020, 1, 1, tzinfo=UTC)))).startswith("skip demo-0")
 
 
-def test_dry_run_fits_the_terminal() -> None:
-    planned = describe_dry_run(make_plan(RestartOptions()), [], "demo")
-    refused = describe_dry_run(
-        make_plan(RestartOptions()), ["the group is degraded " * 9 + "run check-cluster", "another"], "demo"
-    )
-    assert "  3. switch the primary" in planned and "It would be refused" in refused and "  2. another" in refused
-    assert max(map(len, f"{planned}\n{refused}".splitlines())) <= WIDTH
-
-
 @pytest.mark.parametrize("given", ["yesterday", "2026-11-21T12:00:00", "2026-13-21T12:00:00Z"])
 def test_invalid_time_or_missing_zone_is_rejected(given: str) -> None:
     with pytest.raises(BadParameters, match="not a time with a time zone"):
@@ -189,4 +178,15 @@ def test_since_in_the_future_is_rejected() -> None:
     ):
         require_past(parse_since("2036-11-22T00:00:00Z"), now)
     with pytest.raises(BadParameters, match="in the future"):
-        rolling_restart.function("tiphys", "demo", "", "pod", "9999-01-01T00:00:00Z", 0, False, None, True, True)
+        rolling_restart.call(
+            namespace="tiphys",
+            cluster="demo",
+            workflow="",
+            method="pod",
+            since="9999-01-01T00:00:00Z",
+            member_timeout_seconds=0,
+            measure=False,
+            app_url=None,
+            app_verify_tls=True,
+            dry_run=True,
+        )

@@ -6,11 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.state.topology import Member, Topology, View
-from steps.compat.switch_primary import refusals
 from steps.core.errors import BadParameters, Refused
-from steps.runbooks.switch_primary.plan import Candidate, choose
+from steps.runbooks.switch_primary.plan import Candidate, choose, group_refusals
 
 SERVERS = tuple(
     Member(f"u{n}", f"h{n}", 3306, "ONLINE", "SECONDARY" if n else "PRIMARY", "9.7.4", f"demo-{n}", "1")
@@ -97,38 +95,25 @@ def test_ineligible_member_is_refused_with_its_state() -> None:
 
 def test_missing_member_is_only_a_warning_while_a_majority_remains() -> None:
     left = group(*SERVERS[:2])
-    assert refusals(left, None, "run-1", 1) == []
+    assert group_refusals(left) == []
     assert "1 of 3 members are not ONLINE" in choose(left, [member(1)], None).warnings[0]
 
 
 @pytest.mark.parametrize(
-    ("topology", "lock", "routers", "message"),
+    ("topology", "message"),
     [
-        (group(primary=None), None, 1, "no primary to switch from"),
-        (Topology("demo", 3, unreachable={"demo-0": "refused"}), None, None, "demo-0: refused"),
+        (group(primary=None), "no primary to switch from"),
+        (Topology("demo", 3, unreachable={"demo-0": "refused"}), "demo-0: refused"),
         (
             group(SERVERS[0]),
-            None,
-            1,
             "too few members are ONLINE (1/3 ONLINE, primary demo-0), expected at least 2 of 3",
         ),
         (
             group(*(replace(item, role="PRIMARY") for item in SERVERS), primary=None),
-            None,
-            1,
             "multi-primary mode (demo-0",
         ),
-        (group(), ClusterLock("other", "crash", "today"), 1, "'other'"),
-        (group(), ClusterLock("", "", ""), None, "an unknown workflow"),
-        (group(), None, 0, "no Router is ready"),
     ],
 )
-def test_each_refusal_gives_its_reason(
-    topology: Topology, lock: ClusterLock | None, routers: int | None, message: str
-) -> None:
-    reasons = refusals(topology, lock, "run-1", routers)
+def test_each_refusal_gives_its_reason(topology: Topology, message: str) -> None:
+    reasons = group_refusals(topology)
     assert len(reasons) == 1 and message in reasons[0], reasons
-
-
-def test_own_lock_is_not_a_refusal() -> None:
-    assert refusals(group(), ClusterLock("run-1", "switch-primary", "today"), "run-1", None) == []

@@ -8,10 +8,13 @@ import pytest
 
 from steps.clients.kube.errors import Forbidden
 from steps.cluster.model.operator.version import finding, read_operator
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.version_path import Version
 from tests.help.workflows.roles import may
 
-CLUSTER = {"metadata": {"name": "demo", "annotations": {"mysql.oracle.com/mysql-operator-version": "9.1.0-2.2.2"}}}
+CLUSTER = Cluster(
+    {"metadata": {"name": "demo", "annotations": {"mysql.oracle.com/mysql-operator-version": "9.1.0-2.2.2"}}}
+)
 REGISTRY = "container-registry.oracle.com:443/mysql/community-operator"
 
 
@@ -69,7 +72,7 @@ def test_service_account_may_list_only_the_operator_deployment() -> None:
 
 def test_unknown_operator_version_gives_no_finding() -> None:
     kube: Any = Operators(forbidden=True)
-    assert read_operator(kube, {"metadata": {"name": "demo"}}, []) is None
+    assert read_operator(kube, Cluster({"metadata": {"name": "demo"}}), []) is None
     assert finding(None, Version(99, 0, 0)) == []
 
 

@@ -100,7 +100,9 @@ def step(bucket, monkeypatch, tmp_path):
     monkeypatch.setattr(client, "connect", lambda _: SimpleNamespace(find=lambda *_: None, find_cluster=lambda _: None))
     monkeypatch.setattr(Bucket, "from_environment", lambda **_: bucket)
     monkeypatch.setattr(bucket, "close", lambda: None)
-    return lambda keep, name="shop", dry_run=False: prune_backups.function("tiphys", name, dry_run, max_count=keep)
+    return lambda keep, name="shop", dry_run=False: prune_backups.call(
+        namespace="tiphys", cluster=name, dry_run=dry_run, max_count=keep
+    )
 
 
 def backdate_objects(folder):

@@ -20,6 +20,7 @@ from steps.clients.kube.workflows import INSTANCE_LABEL
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.policy.declaration import JOIN_GUARD
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.model.standby_role import Role, change_role, role_of
 from steps.core.errors import Temporary
@@ -37,7 +38,9 @@ class Schedule:
 
     def __init__(self, kube, bucket):
         self.kube, self.bucket, self.now, self.name = kube, bucket, datetime.now(UTC), f"c{uuid.uuid4().hex[:8]}"
-        self.cluster = kube.create("innodbclusters", new_cluster(self.name, ClusterRequest(1, 0, binlogs="on")))
+        self.cluster = Cluster(
+            kube.create("innodbclusters", new_cluster(self.name, ClusterRequest(1, 0, binlogs="on")))
+        )
 
     def tick(self, minutes=1):
         """Advance the clock, run the schedule, and return the names of the workflows that it started."""

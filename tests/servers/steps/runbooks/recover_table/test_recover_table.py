@@ -152,8 +152,10 @@ def preflight(shop, monkeypatch):
 
     def run(tables, mistake, replace=True, dry_run=True):
         shop.catch_up()
-        target = (tables, None, None, str(mistake), None, "latest")
-        return step.recover_preflight.function("tiphys", shop.name, "run", *target, replace, dry_run)
+        target = {"tables": tables, "before_gtid": str(mistake), "backup": "latest"}
+        return step.recover_preflight.call(
+            namespace="tiphys", cluster=shop.name, workflow="run", replace=replace, dry_run=dry_run, **target
+        )
 
     return run
 
@@ -198,7 +200,7 @@ def approve(shop, preflight, monkeypatch, tmp_path):
         assert outputs.needs_approval and "later changes to the rows may grow" in outputs.plan
         monkeypatch.setenv(approved_plan.VARIABLE, (tmp_path / approved_plan.REQUESTED).read_text())
         values = {"before_gtid": str(mistake), "replace": True, "request": outputs.request}
-        return lambda: step.recover_table.function("tiphys", shop.name, "run", **values)
+        return lambda: step.recover_table.call(namespace="tiphys", cluster=shop.name, workflow="run", **values)
 
     return run
 

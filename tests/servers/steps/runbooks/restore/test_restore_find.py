@@ -57,7 +57,7 @@ def found(bucket, monkeypatch):
         bucket.put(backup_prefix(NAME) + INSTANCE, json.dumps({**described, "serverVersion": of}).encode())
         arguments = [f"--cluster={cluster}", f"--backup={NAME}", "--namespace=tiphys", f"--version={version or ''}"]
         with find_backup.make_context("find-backup", [*arguments, f"--clone={clone}"]) as context:
-            return find_backup.function(**context.params)
+            return find_backup.call(**context.params)
 
     return look
 

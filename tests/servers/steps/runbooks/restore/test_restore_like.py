@@ -108,7 +108,7 @@ def run(command, **values):
     values = {"namespace": "tiphys", "cluster": "copy", "backup": PLAIN, **values}
     arguments = [f"--{name.replace('_', '-')}={value}" for name, value in values.items()]
     with command.make_context(command.name, arguments) as context:
-        return command.function(**context.params)
+        return command.call(**context.params)
 
 
 def deploy(kube, like="backup", clone="auto", **values):

@@ -120,7 +120,16 @@ def run_pod(source, kube, monkeypatch, tmp_path):
 
     def run(gtids, should_stop=str, on_conflict="refuse"):
         monkeypatch.setattr(step, "stop_on_sigterm", lambda: should_stop)
-        return step.undo_transaction.function("tiphys", "demo", "run-1", str(gtids), on_conflict, 0, 100, None)
+        return step.undo_transaction.call(
+            namespace="tiphys",
+            cluster="demo",
+            workflow="run-1",
+            gtid=str(gtids),
+            on_conflict=on_conflict,
+            rows_per_second=0,
+            batch_rows=100,
+            history=None,
+        )
 
     return run
 
@@ -132,7 +141,17 @@ def run_pod(source, kube, monkeypatch, tmp_path):
 def test_preflight_plans_only_for_a_dry_run_or_an_approval(source, kube, dry_run, environment, rows):
     _, gtids = delete_families(source)
     kube.patch("innodbclusters", "demo", {"metadata": {"labels": {ENVIRONMENT_LABEL: environment}}})
-    outputs = step.undo_preflight.function("tiphys", "demo", "run-1", str(gtids), "refuse", 0, 100, None, dry_run)
+    outputs = step.undo_preflight.call(
+        namespace="tiphys",
+        cluster="demo",
+        workflow="run-1",
+        gtid=str(gtids),
+        on_conflict="refuse",
+        rows_per_second=0,
+        batch_rows=100,
+        history=None,
+        dry_run=dry_run,
+    )
     assert (outputs.rows, outputs.go, outputs.needs_approval) == (rows, not dry_run, environment == "production")
     assert ("have not been checked yet" in outputs.summary) == (not rows)
 
@@ -170,7 +189,9 @@ def approved(source, kube, run_pod, monkeypatch, tmp_path):
     gtids = source.commit("DELETE FROM app.a", "DELETE FROM app.b")
     source.commit("INSERT INTO app.a VALUES (9, 1)", "INSERT INTO app.b VALUES (9, 1)")
     kube.patch("innodbclusters", "demo", {"metadata": {"labels": {ENVIRONMENT_LABEL: "production"}}})
-    outputs = step.undo_preflight.function("tiphys", "demo", "run-1", str(gtids), "skip", dry_run=False)
+    outputs = step.undo_preflight.call(
+        namespace="tiphys", cluster="demo", workflow="run-1", gtid=str(gtids), on_conflict="skip", dry_run=False
+    )
     assert outputs.needs_approval and outputs.rows == 1 and "the number of rows may grow" in outputs.summary
     monkeypatch.setenv(approved_plan.VARIABLE, (tmp_path / approved_plan.REQUESTED).read_text())
     return gtids

@@ -149,7 +149,7 @@ def test_reap_removes_only_clusters_of_deleted_or_finished_workflows(kube: Kube)
         workflow(kube, run, phase)
         create_or_resume(kube, order(workflow=run), run)
     create_or_resume(kube, order(workflow="verify-4"), "verify-4")  # This cluster's Workflow does not exist.
-    clusters = kube.all("innodbclusters")
+    clusters = kube.clusters()
     phases = {"verify-1": "Running", "verify-2": "Failed", "verify-3": ""}
     gone = {scratch_name("demo", "verify-2"), scratch_name("demo", "verify-4")}
     assert {name for name, _ in orphans(clusters, phases, OVER)} == gone

@@ -13,6 +13,7 @@ from steps.backups.loading.settings_plan import (
     startup_conflicts,
     unapplied_settings,
 )
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import my_cnf
 from steps.core.errors import Refused
 from tests.help.backups.sample_dump import SAMPLE_DUMP
@@ -53,7 +54,7 @@ def test_backup_without_recorded_settings_has_no_conflicts():
 
 def test_repeated_run_omits_settings_that_the_cluster_already_has():
     source = plan(lower_case_table_names="1")
-    cluster = {"spec": {"mycnf": my_cnf(settings_to_deploy(source, "back_log=9", None, replay=False))}}
+    cluster = Cluster({"spec": {"mycnf": my_cnf(settings_to_deploy(source, "back_log=9", None, replay=False))}})
     assert settings_to_deploy(source, "back_log=9", cluster, replay=False) == ""
     assert settings_to_deploy(source, "back_log=8", cluster, replay=False) == "back_log=8"
 

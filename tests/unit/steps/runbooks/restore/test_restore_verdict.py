@@ -57,7 +57,7 @@ def run(**options: Any) -> Any:
         *(f"--{name}={value}" for name, value in options.items()),
     ]
     with step.restore.make_context("restore", arguments) as context:
-        return step.restore.function(**context.params)
+        return step.restore.call(**context.params)
 
 
 def test_incomplete_restore_exits_with_40_and_keeps_its_outputs() -> None:

@@ -6,9 +6,8 @@ import click
 import pytest
 
 from steps.clients.mysql.gtid import Gtid, GtidSet
-from steps.compat.undo_transaction import scope_options, undo_options
 from steps.runbooks.undo_transaction.result import Result, Verdict
-from steps.runbooks.undo_transaction.step import GTIDS, UndoOptions, _conclude, _next_steps, undo_transaction
+from steps.runbooks.undo_transaction.step import GTIDS, UndoOptions, _conclude, _next_steps
 
 GROUP = "3e11fa47-71ca-11e1-9e33-c80aa9429562"
 
@@ -43,12 +42,6 @@ def test_run_without_s3_leaves_no_artifacts_for_argo_to_upload(monkeypatch, tmp_
     monkeypatch.delenv("S3_BUCKET", raising=False)
     outputs = conclude(1)[1]
     assert not outputs.report and "S3 is not configured" in outputs.summary and not list(tmp_path.iterdir())
-
-
-def test_released_decorators_declare_the_options_of_the_step():
-    command = click.command("undo")(undo_options(scope_options(lambda **_: None)))
-    # A released function has no parameter for an option that was added later.
-    assert [*(each.name for each in command.params), "accept"] == [each.name for each in undo_transaction.params]
 
 
 @pytest.mark.parametrize("lifted_by", [{"accept": "missing-cascades"}, {"batch_rows": 6000}])

@@ -12,6 +12,7 @@ from steps.backups.dump_format.columns import Column
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.row_reader import TableSource
 from steps.backups.scratch.records import Comparison, Difference, ReplayResult, dump_record, parse_record
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import BadParameters
 from steps.orchestration.schedules.start import annotated_parameters
 from steps.runbooks.verify_backup import page
@@ -107,7 +108,7 @@ def test_contradictory_parameters_are_refused(given, message):
 
 
 def test_the_annotation_turns_the_comparison_on():
-    cluster = {"metadata": {"annotations": {"tiphys.dev/verify-backup": "compare=source rate-limit=20"}}}
+    cluster = Cluster({"metadata": {"annotations": {"tiphys.dev/verify-backup": "compare=source rate-limit=20"}}})
     assert annotated_parameters(build().to_dict(), cluster) == {"compare": "source", "rate-limit": "20"}
 
 

@@ -1,7 +1,9 @@
 """Tests of the public Python API and its reference page."""
 
 import importlib
+import inspect
 import re
+from pkgutil import resolve_name
 
 import pytest
 
@@ -17,3 +19,17 @@ def test_the_reference_lists_exactly_the_public_names_and_each_has_a_docstring(n
     first_column = " ".join(re.findall(r"(?m)^\| (`.*?) \|", table))
     assert sorted(re.findall(r"`(\w+)`", first_column)) == sorted(module.__all__)
     assert [public for public in module.__all__ if not getattr(module, public).__doc__] == []
+
+
+def test_released_names_accept_their_released_parameters():
+    _comment, *lines = (PROJECT / "tests/data/released-api.txt").read_text().splitlines()
+    assert lines
+    for name, *released in map(str.split, lines):
+        value = resolve_name(name)
+        if not released:
+            continue
+        signature = inspect.signature(value)
+        receiver = {"self"} & set(signature.parameters)
+        required = [each for each in released if not each.endswith("=")]
+        for given in (required, [each.removesuffix("=") for each in released]):
+            signature.bind(**dict.fromkeys([*receiver, *given]))

@@ -3,8 +3,7 @@
 import re
 
 from steps.core.runbook import runbook_modules
-from tests.help import PROJECT
-from tests.help.record_api import PACKAGES
+from tests.help import PACKAGES, PROJECT
 
 FILES = [path for package in PACKAGES for path in (PROJECT / package).rglob("*.py")]
 
