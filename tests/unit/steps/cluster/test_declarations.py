@@ -5,6 +5,7 @@ import pytest
 from steps.cluster.health.declared import judge_declaration
 from steps.cluster.model.policy.declaration import parse_declaration
 from steps.cluster.model.policy.declared import Declarations
+from steps.cluster.model.resource import Cluster
 from steps.drills.faults.drain.other_clusters import clusters_that_block
 
 
