@@ -6,8 +6,8 @@
 3. The fault has no effect. The verdict must be INVALID, although there was no loss and no downtime.
 
 Usage: ``python bench/truth.py [--home HOME] [--cluster demo]``. Requires a running platform (``tiphys up``) and a
-cluster (``tiphys submit deploy-cluster -p cluster=demo --wait``). Prints one JSON line per experiment. The exit code is
-1 if any result is wrong.
+cluster (``tiphys submit deploy-cluster -p cluster=demo -p drills=allowed --wait``). Prints one JSON line per
+experiment. The exit code is 1 if any result is wrong.
 """
 
 from __future__ import annotations

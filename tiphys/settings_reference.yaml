@@ -19,9 +19,7 @@
   keys:
     tiphys.dev/backups: "`on` enables scheduled [backups](backups.md), verification and pruning."
     tiphys.dev/binlogs: "`on` enables the [binlog archive](binlogs.md)."
-    tiphys.dev/drills: >-
-      `allowed` permits drills, and `forbidden` refuses them. **`deploy-cluster` sets `allowed`** unless you pass
-      `drills=forbidden`.
+    tiphys.dev/drills: "`allowed` permits drills. They are refused with `forbidden`, and without the label."
     tiphys.dev/environment: >-
       `production` (`prod`), `staging`, `test` or `development` (`dev`). In production, some runbooks need an
       [approval](safety.md#approval).

@@ -12,8 +12,9 @@ DESCRIPTION = """\
 Creates a MySQL InnoDB Cluster, or adds servers, adds Routers or changes labels on an existing one. The run succeeds
 when all members are ONLINE, all Routers are ready, and every member has received a test write through a Router.
 
-For production, set `memory` or `profile=production`. The buffer pool, the redo log and the caches are then derived
-from the memory. `dry-run` shows the InnoDBCluster without creating it.
+A new cluster has scheduled backups if there is a bucket, and forbids drills. For production, set `profile=production`,
+or `environment=production` and `memory`. That adds approvals and the binlog archive, and derives the buffer pool, the
+redo log and the caches from the memory. `dry-run` shows the InnoDBCluster without creating it.
 
 You can run it again at any time. Omitted counts keep the cluster's size. It never removes servers or Routers; use
 *Scale cluster* for that.

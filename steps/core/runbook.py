@@ -87,6 +87,7 @@ class Declaration:
         account: ServiceAccount of the steps.
         webhook: Parameters that external callers may set, or None if they may not start the runbook.
         narrowed: The parameters in `webhook` that accept fewer values than in a manual run.
+        not_delegated: The parameters in `webhook` that a delegate may not set.
         cluster_lock: Whether the frame holds the cluster lock during the change. The template then gets an exit
             handler, which calls `rollback` and releases the lock after a failure.
         work_tables: Whether a run writes test rows or work tables, which that exit handler must remove.
@@ -120,6 +121,7 @@ class Declaration:
     on_standby: bool = False
     approval_option: str = ""
     own_slots: str = ""
+    not_delegated: tuple[str, ...] = ()
 
     @property
     def needs_approval(self) -> bool:

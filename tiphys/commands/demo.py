@@ -127,7 +127,8 @@ def _start_platform(settings: Settings, was_up: bool) -> None:
 
 def _deploy_and_drill(runs: Runs, rows: int, fault: str) -> None:
     with stage("2. Deploying a cluster: 3 real MySQL servers and 2 Routers"):
-        outputs = runs.submit("deploy-cluster", {"cluster": CLUSTER, "servers": "3", "routers": "2"})
+        parameters = {"cluster": CLUSTER, "servers": "3", "routers": "2", "drills": "allowed"}
+        outputs = runs.submit("deploy-cluster", parameters)
         print_paragraph(f"{outputs['members-online']} servers are online; the primary is {outputs['primary']}.")
     with stage(f"3. Loading {rows:,} sample rows"):
         runs.submit("load-sample-data", {"cluster": CLUSTER, "rows": str(rows)})

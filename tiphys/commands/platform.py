@@ -113,7 +113,7 @@ def _print_next_steps(settings: Settings, was_up: bool, applied: str) -> None:
     home = "" if "TIPHYS_HOME" not in os.environ else f" --home {shlex.quote(str(settings.home))}"
     click.echo(
         "\nNext:\n"
-        f"  tiphys{home} submit deploy-cluster -p cluster=demo --wait\n"
+        f"  tiphys{home} submit deploy-cluster -p cluster=demo -p drills=allowed --wait\n"
         f"  tiphys{home} trigger failover-drill -p cluster=demo -p fault=crash\n"
         f"  kubectl --kubeconfig $(tiphys{home} kubeconfig) get innodbclusters,pods,workflows\n"
         f"  tiphys{home} status\n"

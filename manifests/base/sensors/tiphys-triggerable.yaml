@@ -24,6 +24,7 @@ data:
     {"name": "routers", "default": "", "kind": "integer", "minimum": 0, "maximum": 9}
     {"name": "version", "default": "", "kind": "text", "text": {"name": "a version", "alphabet": "0-9.", "max_length": 12, "first": "0-9", "last": "0-9", "form": "version", "example": "9.7.4"}}
     {"name": "storage", "default": "", "kind": "text", "text": {"name": "a size", "alphabet": "0-9A-Za-z.", "max_length": 16, "first": "1-9", "last": "0-9A-Za-z", "form": "size", "example": "5Gi"}}
+    {"name": "drills", "default": "keep", "enum": ["allowed", "forbidden", "keep"], "kind": "enum"}
     {"name": "timeout-seconds", "default": "", "kind": "integer", "minimum": 10, "maximum": 7200}
     {"name": "cpu", "default": "", "kind": "text", "text": {"name": "an amount of CPU", "alphabet": "0-9A-Za-z. ", "max_length": 16, "first": "0-9.", "last": "0-9A-Za-z. ", "form": "", "example": "500m"}}
     {"name": "memory", "default": "", "kind": "text", "text": {"name": "an amount of memory", "alphabet": "0-9.kKMGTPi", "max_length": 20, "first": "0-9", "last": "0-9.kKMGTPi", "form": "size", "example": "4Gi"}}

@@ -65,28 +65,28 @@ spec:
         description: Volume size of each new server. If empty, a profile or a copied spec sets it, or else it is 5Gi.
         value: ''
       - name: environment
-        description: Purpose of the cluster. In production, drills need an approval. With keep, an existing cluster is not changed, and a new one is set to test.
+        description: Purpose of the cluster. With keep, an existing cluster is not changed, and a new one is set to test, or to production by that profile. A new production cluster also gets approvals, the binlog archive and incident reports, unless it is restored.
         enum:
           - test
           - production
           - keep
         value: keep
       - name: drills
-        description: Whether drills may inject faults into this cluster. With keep, an existing cluster is not changed, and a new one allows drills.
+        description: Whether drills may inject faults into this cluster. With keep, an existing cluster is not changed, and a new one forbids drills. A webhook can allow them only for a cluster that it creates.
         enum:
           - allowed
           - forbidden
           - keep
         value: keep
       - name: backups
-        description: Whether backups of this cluster are created, verified and pruned on schedule. With keep, an existing cluster keeps its setting, and a new cluster has no scheduled backups.
+        description: Whether backups of this cluster are created, verified and pruned on schedule. With keep, an existing cluster keeps its setting, and a new cluster has them if there is a bucket, unless it is restored.
         enum:
           - "on"
           - "off"
           - keep
         value: keep
       - name: binlogs
-        description: Whether every transaction is archived for point-in-time recovery. With keep, an existing cluster keeps its setting, and a new cluster does not archive.
+        description: Whether every transaction is archived for point-in-time recovery. With keep, an existing cluster keeps its setting, and a new cluster archives if it is deployed for production.
         enum:
           - "on"
           - "off"
@@ -1474,7 +1474,7 @@ spec:
               default: ''
               path: /tmp/outputs/members-online
           - name: drills
-            description: 'Whether drills may inject faults into the cluster: allowed (the default for a new cluster) or forbidden.'
+            description: 'Whether drills may inject faults into the cluster: allowed or forbidden.'
             globalName: drills
             valueFrom:
               default: ''

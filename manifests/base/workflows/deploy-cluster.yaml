@@ -8,8 +8,9 @@ metadata:
       Creates a MySQL InnoDB Cluster, or adds servers, adds Routers or changes labels on an existing one. The run succeeds
       when all members are ONLINE, all Routers are ready, and every member has received a test write through a Router.
 
-      For production, set `memory` or `profile=production`. The buffer pool, the redo log and the caches are then derived
-      from the memory. `dry-run` shows the InnoDBCluster without creating it.
+      A new cluster has scheduled backups if there is a bucket, and forbids drills. For production, set `profile=production`,
+      or `environment=production` and `memory`. That adds approvals and the binlog archive, and derives the buffer pool, the
+      redo log and the caches from the memory. `dry-run` shows the InnoDBCluster without creating it.
 
       You can run it again at any time. Omitted counts keep the cluster's size. It never removes servers or Routers; use
       *Scale cluster* for that.
@@ -44,28 +45,28 @@ spec:
         description: Volume size of each new server. If empty, a profile or a copied spec sets it, or else it is 5Gi.
         value: ''
       - name: environment
-        description: Purpose of the cluster. In production, drills need an approval. With keep, an existing cluster is not changed, and a new one is set to test.
+        description: Purpose of the cluster. With keep, an existing cluster is not changed, and a new one is set to test, or to production by that profile. A new production cluster also gets approvals, the binlog archive and incident reports, unless it is restored.
         enum:
           - test
           - production
           - keep
         value: keep
       - name: drills
-        description: Whether drills may inject faults into this cluster. With keep, an existing cluster is not changed, and a new one allows drills.
+        description: Whether drills may inject faults into this cluster. With keep, an existing cluster is not changed, and a new one forbids drills. A webhook can allow them only for a cluster that it creates.
         enum:
           - allowed
           - forbidden
           - keep
         value: keep
       - name: backups
-        description: Whether backups of this cluster are created, verified and pruned on schedule. With keep, an existing cluster keeps its setting, and a new cluster has no scheduled backups.
+        description: Whether backups of this cluster are created, verified and pruned on schedule. With keep, an existing cluster keeps its setting, and a new cluster has them if there is a bucket, unless it is restored.
         enum:
           - "on"
           - "off"
           - keep
         value: keep
       - name: binlogs
-        description: Whether every transaction is archived for point-in-time recovery. With keep, an existing cluster keeps its setting, and a new cluster does not archive.
+        description: Whether every transaction is archived for point-in-time recovery. With keep, an existing cluster keeps its setting, and a new cluster archives if it is deployed for production.
         enum:
           - "on"
           - "off"
@@ -405,7 +406,7 @@ spec:
               default: ''
               path: /tmp/outputs/members-online
           - name: drills
-            description: 'Whether drills may inject faults into the cluster: allowed (the default for a new cluster) or forbidden.'
+            description: 'Whether drills may inject faults into the cluster: allowed or forbidden.'
             globalName: drills
             valueFrom:
               default: ''

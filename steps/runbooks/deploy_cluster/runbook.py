@@ -7,11 +7,13 @@ RUNBOOK = Declaration(
     changes=("size", "version", "settings"),
     disruptions={"deploy-cluster": Disruption.CREATE},
     dry_run="Checks the profile and the namespace's limits, and shows the InnoDBCluster.",
-    # `mycnf` could disable authentication, and the labels control drills, approvals and backups.
+    # `mycnf` could disable authentication, and the other labels control approvals and backups.
     webhook=(
         *("cluster", "servers", "routers", "version", "storage", "timeout-seconds"),
-        *("cpu", "memory", "storage-class", "profile", "dry-run"),
+        *("cpu", "memory", "storage-class", "profile", "dry-run", "drills"),
     ),
+    # The step limits `drills` to new clusters by the run's trigger, and a delegate's run has none.
+    not_delegated=("drills",),
 )
 
 STEPS = {

@@ -71,6 +71,7 @@ from steps.core.text import counted, sentence
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.deploy_cluster.earlier import Earlier, find_earlier
 from steps.runbooks.deploy_cluster.runbook import RUNBOOK
+from steps.runbooks.deploy_cluster.safeguards import new_labels, refuse_drills_from_event, start_protection
 
 STALL_SECONDS = 600
 _EFFECTS = {"created": "was created", "changed": "was changed", "unchanged": "needed no change"}
@@ -106,26 +107,27 @@ class DeployOptions(TargetOptions):
     environment: str = option_field(
         type=click.Choice(["test", "production", KEEP]),
         default=KEEP,
-        help="Purpose of the cluster. In production, drills need an approval. With keep, an existing cluster is not "
-        "changed, and a new one is set to test.",
+        help="Purpose of the cluster. With keep, an existing cluster is not changed, and a new one is set to test, or "
+        "to production by that profile. A new production cluster also gets approvals, the binlog archive and incident "
+        "reports, unless it is restored.",
     )
     drills: str = option_field(
         type=click.Choice(["allowed", "forbidden", KEEP]),
         default=KEEP,
         help="Whether drills may inject faults into this cluster. With keep, an existing cluster is not changed, and a "
-        "new one allows drills.",
+        "new one forbids drills. A webhook can allow them only for a cluster that it creates.",
     )
     backups: str = option_field(
         type=click.Choice(["on", "off", KEEP]),
         default=KEEP,
         help="Whether backups of this cluster are created, verified and pruned on schedule. With keep, an existing "
-        "cluster keeps its setting, and a new cluster has no scheduled backups.",
+        "cluster keeps its setting, and a new cluster has them if there is a bucket, unless it is restored.",
     )
     binlogs: str = option_field(
         type=click.Choice(["on", "off", KEEP]),
         default=KEEP,
         help="Whether every transaction is archived for point-in-time recovery. With keep, an existing cluster keeps "
-        "its setting, and a new cluster does not archive.",
+        "its setting, and a new cluster archives if it is deployed for production.",
     )
     timeout_seconds: int | None = option_field(
         type=click.IntRange(10, 7200),
@@ -161,7 +163,7 @@ class DeployClusterOutputs:
     primary: str = parameter("Pod of the primary.", is_global=True)
     members_online: int = parameter("Number of members that are ONLINE.", is_global=True)
     drills: str = parameter(
-        "Whether drills may inject faults into the cluster: allowed (the default for a new cluster) or forbidden.",
+        "Whether drills may inject faults into the cluster: allowed or forbidden.",
         is_global=True,
     )
     router_address: str = parameter("Address and port of the Router for writes.", is_global=True)
@@ -311,6 +313,8 @@ class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         primary = self.ready.topology.primary
         if self.old.pods and primary:
             revoke_foreign_access(self.kube, self.cluster, primary.address, self.credentials)
+        if self.result.change == "created" and not (found.earlier or self._is_part_of_restore):
+            start_protection(self.kube, with_declared(self.kube, self.resource))
         size = f"{counted(found.request.servers, 'server')} and {counted(found.request.routers, 'Router')}"
         summary = f"The cluster {self.cluster} {_EFFECTS[self.result.change]}, and is ready with {size}."
         if server_memory(self.resource.spec):
@@ -398,7 +402,11 @@ def _guarded_if_new(kube: Kube, cluster: str, existing: Cluster | None, request:
 def _valid_new_cluster(kube: Kube, cluster: str, request: ClusterRequest, earlier: Earlier | None) -> Cluster:
     resource = plan_cluster(kube, cluster, request, earlier.source if earlier else None)
     if earlier:
+        if request.drills == "allowed":
+            refuse_drills_from_event(kube, cluster)
         earlier.complete_resource(resource, request)
+    elif stored_request.VARIABLE not in os.environ:  # A restored copy gets no schedules.
+        resource["metadata"]["labels"] = new_labels(kube, cluster, request)
     stored_request.mark_new_cluster(resource)
     return resource
 
@@ -440,6 +448,8 @@ def _allowed_difference(kube: Kube, existing: Cluster, request: ClusterRequest, 
     difference = compare(existing, request)
     if refusals := [*difference.refusals, *_size_refusals(existing, request)]:
         raise Refused(". ".join(refusals) + ". Nothing was changed.")
+    if request.drills == "allowed" and drills_of(existing) != "allowed":
+        refuse_drills_from_event(kube, existing.name)
     if earlier:
         earlier.add_settings(difference.patch)
     return difference

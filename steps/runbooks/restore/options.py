@@ -79,8 +79,7 @@ class NewClusterOptions(LocationOptions, TargetOptions):
     drills: str = option_field(
         type=click.Choice(["allowed", "forbidden", KEEP]),
         default=KEEP,
-        help="Whether drills may inject faults. With keep and `like`, the value is copied from the source cluster, "
-        "unless the new cluster is a production cluster. In that case, drills are forbidden.",
+        help="Whether drills may inject faults. With keep, they are forbidden.",
     )
     cpu: str | None = option_field(spec_options.cpu)
     memory: str | None = option_field(spec_options.memory)

@@ -43,6 +43,9 @@ IN_PROCESS = ("submit", "logs", "report")
 UNSYNCED = "sync_binlog=0;innodb_flush_log_at_trx_commit=2"
 """MySQL settings that help members catch up faster. A machine crash can then lose data, but a killed mysqld cannot."""
 
+FOR_TESTS = {"drills": "allowed", "backups": "off"}
+"""Parameters of a scenario's cluster. Scenarios drill it, and no schedule may add to the backups that they count."""
+
 
 def wait_for(check: Callable[[], Any], what: str, seconds: float = 180.0) -> Any:
     """Call `eventually` with a longer timeout and interval, because most checks query real servers."""
@@ -106,8 +109,17 @@ class Platform:
         return self.call(require("kubectl"), *arguments, stdin=stdin)
 
     def submit(self, template: str, **parameters: object) -> str:
-        """Submit a template and return the run's name without waiting."""
+        """Submit a template and return the run's name without waiting.
+
+        A new cluster gets `FOR_TESTS`. To get the product's defaults, set those parameters to `keep`.
+        """
+        if template == "deploy-cluster" and self._is_new(parameters.get("cluster")):
+            parameters = FOR_TESTS | parameters
         return self._start(["submit", template], parameters)
+
+    def _is_new(self, cluster: object) -> bool:
+        has_volumes = self.kube.find("persistentvolumeclaims", f"datadir-{cluster}-0")
+        return not (has_volumes or self.kube.find("innodbclusters", str(cluster)))
 
     def trigger(self, template: str, **parameters: object) -> str:
         """Like `submit`, through the webhook."""
@@ -195,7 +207,7 @@ class Platform:
 
     def deploy_as_9_1(self, name: str, servers: int, routers: int) -> None:
         """Deploy a cluster as operator 9.1 did, with plain account names and without a ClusterSet."""
-        cluster = new_cluster(name, ClusterRequest(servers, routers))
+        cluster = new_cluster(name, ClusterRequest(servers, routers, drills="allowed"))
         cluster["metadata"]["annotations"] = {ANNOTATION_OPERATOR: "9.1"}
         if not self.kube.find("secrets", f"{name}-root"):
             self.kube.create("secrets", root_secret(name, new_password()))

@@ -48,7 +48,7 @@ def datadir(platform: Platform, pod: str) -> Path:
 def limited_cluster(platform: Platform, name: str, servers: int = 3, *, memory: str = "") -> Iterator[str]:
     """Deploy a cluster with one Router, and delete it afterwards. It has a `memory` limit, or else small volumes."""
     kube = platform.kube
-    manifest = new_cluster(name, ClusterRequest(servers, 1, storage="2Gi" if memory else STORAGE))
+    manifest = new_cluster(name, ClusterRequest(servers, 1, storage="2Gi" if memory else STORAGE, drills="allowed"))
     manifest["spec"]["mycnf"] = "\n".join(["[mysqld]", *UNSYNCED.split(";"), ""])
     with ExitStack() as stack:
         if memory:

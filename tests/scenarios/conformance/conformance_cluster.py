@@ -76,7 +76,7 @@ class Subject:
 
     def deploy(self):
         """Deploy a cluster that every runbook can change: it can be upgraded and resized, and has no ClusterSet."""
-        manifest = new_cluster(self.name, ClusterRequest(3, 2, older_version(), UNSYNCED, "1Gi"))
+        manifest = new_cluster(self.name, ClusterRequest(3, 2, older_version(), UNSYNCED, "1Gi", drills="allowed"))
         manifest["metadata"]["annotations"] = {ANNOTATION_OPERATOR: "9.1"}
         manifest["spec"]["datadirVolumeClaimTemplate"]["storageClassName"] = STORAGE_CLASS
         self.kube.create("secrets", root_secret(self.name, new_password()))

@@ -1,5 +1,6 @@
 """A cluster that `deploy-cluster` creates, as a user would."""
 
+from steps.cluster.model.labels import BACKUPS_LABEL
 from steps.cluster.model.operator.resources import spec_fragment
 from steps.cluster.model.spec.innodbcluster import my_cnf
 from tests.help.cluster.profiles import set_profiles
@@ -29,9 +30,11 @@ class DeployedCluster(Subject):
         set_profiles(self.kube, **{self.name: {**profile, "mycnf": my_cnf(UNSYNCED)}})
         version = {"version": self.version} if self.version else {}
         start = self.platform.trigger if self.options.has_events else self.platform.submit
-        name = start("deploy-cluster", cluster=self.name, profile=self.name, **version, **request)
+        name = start("deploy-cluster", cluster=self.name, profile=self.name, drills="allowed", **version, **request)
         self.deployment = self.platform.ended(name, RUN_SECONDS)
         assert self.deployment.phase == "Succeeded", self.platform.logs(self.deployment)
+        # A webhook cannot turn off the schedules, which would add to the backups that the tests count.
+        self.kube.label("innodbclusters", self.name, {BACKUPS_LABEL: None})
         self.shop = Shop(self.platform, self.name)
 
     def is_as_deployed(self):

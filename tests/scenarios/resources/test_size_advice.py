@@ -21,9 +21,8 @@ def test_suggestions_give_a_cluster_memory_and_a_buffer_pool(platform, request):
     cluster = Subject(platform, bucket=None, prefix="unsized")
     request.addfinalizer(cluster.delete)
     mycnf = f"{UNSYNCED};innodb_buffer_pool_size=8M;innodb_buffer_pool_chunk_size=8M;temptable_max_ram=1G"
-    platform.succeeds(
-        "deploy-cluster", cluster=cluster.name, servers=1, routers=1, environment="production", mycnf=mycnf
-    )
+    platform.succeeds("deploy-cluster", cluster=cluster.name, servers=1, routers=1, mycnf=mycnf)
+    platform.kube.label("innodbclusters", cluster.name, {"tiphys.dev/environment": "production"})
     assert "set memory too" in platform.logs(platform.run("set-resources", cluster=cluster.name, buffer_pool="auto"))
 
     [plan] = suggested_commands(platform, cluster.name)

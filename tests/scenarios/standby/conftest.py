@@ -13,7 +13,7 @@ from tests.help.scenarios.two_sites import Site, TwoSites
 def new_sites(platform):
     prefix = f"s{secrets.token_hex(2)}"
 
-    def create(*statements, method="tiphys", source_servers=1, servers=1, backups="keep", **parameters):
+    def create(*statements, method="tiphys", source_servers=1, servers=1, backups="off", **parameters):
         """`statements` run before the backup."""
         first, second = Site(platform, f"{prefix}-a"), Site(platform, f"{prefix}-b")
         first.succeeds(

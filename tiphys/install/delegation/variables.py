@@ -88,7 +88,8 @@ def of_runbooks(templates: dict[str, Object]) -> dict[str, str]:
         tables["entrypoints"][runbook.name] = template["spec"]["entrypoint"]
         tables["priorities"][runbook.name] = runbook.priority
         tables["defaults"][runbook.name] = {name: rule.default or "" for name, rule in rules.items()}
-        tables["patterns"][runbook.name] = {name: _pattern(runbook, rules[name]) for name in runbook.webhook}
+        safe = [name for name in runbook.webhook if name not in runbook.not_delegated]
+        tables["patterns"][runbook.name] = {name: _pattern(runbook, rules[name]) for name in safe}
     # The Argo UI sends every parameter, so only a value other than the default counts as set.
     given = (
         "variables.parameters.filter(p, variables.defaults[variables.runbook][?p.name] != optional.of(string(p.value)))"

@@ -12,10 +12,9 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import read, settings_of
 from steps.cluster.model.client import CLUSTER_LABEL
-from steps.cluster.model.labels import DRILLS_LABEL, ENVIRONMENT_LABEL
-from steps.cluster.model.policy.production import is_production
+from steps.cluster.model.labels import ENVIRONMENT_LABEL
 from steps.cluster.model.resource import Cluster
-from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.model.spec.innodbcluster import DEFAULT_LABELS, ClusterRequest, new_cluster
 from steps.cluster.model.spec.merge import merge_mycnf
 from steps.cluster.model.spec.source import SourceSpec
 from steps.core.documents import lookup, walk
@@ -78,10 +77,7 @@ def copy_of(source: SourceSpec, name: str, request: ClusterRequest, settings: st
     if settings:
         spec["mycnf"] = merge_mycnf(spec.get("mycnf") or "[mysqld]\n", settings)
     resource["spec"] = spec
-    environment = request.labels.get(ENVIRONMENT_LABEL, source.environment)
-    production = any(is_production({ENVIRONMENT_LABEL: each}) for each in (environment, source.environment))
-    drills = "forbidden" if production else source.drills
-    labels = {ENVIRONMENT_LABEL: environment, DRILLS_LABEL: drills, **request.labels}
+    labels = {**DEFAULT_LABELS, ENVIRONMENT_LABEL: source.environment, **request.creation_labels}
     resource["metadata"]["labels"] = {key: value for key, value in labels.items() if value}
     return resource
 

@@ -20,6 +20,8 @@ from steps.core.parameters.spelling import RELEASES
 
 KEEP = "keep"
 """Value of a deploy-cluster option that leaves the corresponding label of an existing cluster unchanged."""
+PRODUCTION_PROFILE = "production"
+DEFAULT_LABELS = {ENVIRONMENT_LABEL: "test", DRILLS_LABEL: "forbidden"}
 
 SETTINGS = Text(
     "a list of server settings", "A-Za-z0-9_=.,:;/*+# -", 2000, first="A-Za-z#", form="settings", example=EXAMPLE
@@ -79,6 +81,12 @@ class ClusterRequest:
             JOIN_GUARD: self.join_guard,
         }
         return {key: value for key, value in pairs.items() if value != KEEP}
+
+    @property
+    def creation_labels(self) -> dict[str, str]:
+        """The labels to set on a new InnoDBCluster. The profile `production` implies that environment."""
+        implied = {ENVIRONMENT_LABEL: PRODUCTION_PROFILE} if PRODUCTION_PROFILE in self.profile.split(",") else {}
+        return implied | self.labels
 
 
 DEFAULT_REQUEST = ClusterRequest(servers=3, routers=2)
@@ -157,8 +165,8 @@ def release_of(version: str, *in_use: str) -> str:
 
 
 def new_cluster(cluster: str, request: ClusterRequest) -> Cluster:
-    """Return the InnoDBCluster to create. By default, it is a test cluster that allows drills."""
-    labels = {ENVIRONMENT_LABEL: "test", DRILLS_LABEL: "allowed", **request.labels}
+    """Return the InnoDBCluster to create. By default, it is a test cluster without drills or schedules."""
+    labels = DEFAULT_LABELS | request.creation_labels
     spec: dict[str, Any] = {
         "secretName": secret_name(cluster),
         "tlsUseSelfSigned": True,

@@ -66,6 +66,7 @@ def add_claim(kube, name, volume="", cluster="shop", **spec):
 @variation
 def test_dry_run_shows_the_cluster_that_the_real_run_creates(kube):
     request = {"profile": "production,restricted", "storage_class": "gp3", "join_guard": "on"}
+    request |= {"backups": "off", "binlogs": "off"}
     outputs = deploy_cluster.function(DeployOptions(namespace="tiphys", cluster="shop", dry_run=True, **request))
     assert kube.clusters() == kube.all("secrets") == []
     assert outputs.manifest in outputs.summary and "memory 4Gi, volume 50Gi" in outputs.size

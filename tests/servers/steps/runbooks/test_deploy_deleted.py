@@ -18,6 +18,7 @@ from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.model.spec.source import SourceSpec
 from steps.core.advice import Risk, take_offered
 from steps.core.errors import FoundCritical, Refused
+from steps.orchestration.manifest import run_manifest
 from steps.runbooks.backup.operator.manifest import Origin, write_manifest
 from steps.runbooks.check_all_clusters.step import check_all_clusters
 from steps.runbooks.check_cluster.step import check_cluster
@@ -120,6 +121,7 @@ def test_advice_restores_the_version_spec_labels_and_secret(kube, bucket):
 
 def test_parameters_and_declarations_win_also_in_a_retry(kube, bucket, monkeypatch):
     monkeypatch.setenv("TIPHYS_WORKFLOW", "deploy-1")
+    kube.create("workflows", run_manifest("deploy-1", "deploy-cluster", "submit", {}, None))
     add_claims(kube, 7)
     add(kube, "ConfigMap", "tiphys-clusters", data={"shop": "labels: {backups: off}"})
     back_up(bucket, shop())

@@ -257,7 +257,9 @@ def test_roles_against_runbooks(users, runbook):
 @pytest.mark.parametrize("runbook", DELEGABLE)
 def test_parameters(users, runbook):
     template = templates()[runbook]
-    safe = declarations()[runbook].webhook
+    safe = set(declarations()[runbook].webhook)
+    if runbook == "deploy-cluster":
+        safe.remove("drills")  # A delegate could otherwise allow drills on an existing cluster.
     for name in (each["name"] for each in declared(template)):
         expected = "no-tags" if name in safe else "safe-parameters"
         assert submit(users, OPERATOR, runbook, **{name: "{{workflow.name}}"}) == expected, name

@@ -101,12 +101,13 @@ def test_copy_with_the_name_of_its_source_keeps_the_keyring_and_host_name():
         ("production", "allowed", {}, ("production", "forbidden")),
         ("production", "allowed", {"environment": "test"}, ("test", "forbidden")),
         ("production", "forbidden", {"drills": "allowed"}, ("production", "allowed")),
-        ("test", "allowed", {}, ("test", "allowed")),
+        ("test", "allowed", {}, ("test", "forbidden")),
+        ("test", "allowed", {"profile": "production"}, ("production", "forbidden")),
         ("test", "allowed", {"environment": "production"}, ("production", "forbidden")),
         (None, None, {}, (None, "forbidden")),
     ],
 )
-def test_copy_allows_drills_only_for_a_test_source_or_on_request(environment, drills, requested, expected):
+def test_copy_allows_drills_only_on_request(environment, drills, requested, expected):
     source = stored({ENVIRONMENT_LABEL: environment, DRILLS_LABEL: drills} if environment else None)
     labels = copy_of(source, "copy", ClusterRequest(3, 2, **requested))["metadata"]["labels"]
     assert (labels.get(ENVIRONMENT_LABEL), labels[DRILLS_LABEL]) == expected

@@ -32,9 +32,9 @@ def existing(request: ClusterRequest = USUAL, **labels: str) -> dict[str, Any]:
     return created
 
 
-def test_new_cluster_defaults_to_test_and_allows_drills() -> None:
+def test_new_cluster_defaults_to_test_and_forbids_drills() -> None:
     created = new_cluster("demo", ClusterRequest(3, 2))
-    assert created["metadata"]["labels"] == {"tiphys.dev/environment": "test", "tiphys.dev/drills": "allowed"}
+    assert created["metadata"]["labels"] == {"tiphys.dev/environment": "test", "tiphys.dev/drills": "forbidden"}
     assert created["spec"]["instances"] == 3 and created["spec"]["router"]["instances"] == 2
     assert created["spec"]["secretName"] == "demo-root"
     assert "version" not in created["spec"] and "mycnf" not in created["spec"]
@@ -150,8 +150,8 @@ def test_refused_settings_create_no_objects() -> None:
 
 
 def test_drill_permission_comes_from_the_label() -> None:
-    assert drills_of(new_cluster("demo", ClusterRequest(3, 2))) == "allowed", "the default of a new cluster"
-    assert drills_of(new_cluster("demo", ClusterRequest(3, 2, drills="forbidden"))) == "forbidden"
+    assert drills_of(new_cluster("demo", ClusterRequest(3, 2))) == "forbidden", "the default of a new cluster"
+    assert drills_of(new_cluster("demo", ClusterRequest(3, 2, drills="allowed"))) == "allowed"
     assert drills_of(Cluster({"metadata": {"labels": {"tiphys.dev/drills": "yes"}}})) == "forbidden"
     assert drills_of(Cluster({"metadata": {}})) == "forbidden"
 

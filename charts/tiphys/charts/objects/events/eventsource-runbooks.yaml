@@ -67,7 +67,7 @@ spec:
         key: token
       endpoint: /deploy-cluster
       filter:
-        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "cpu", "memory", "profile", "routers", "servers", "storage", "storage-class", "timeout-seconds", "version"])'
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "cpu", "drills", "memory", "profile", "routers", "servers", "storage", "storage-class", "timeout-seconds", "version"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
