@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -121,6 +121,7 @@ def connect(
         conn_attrs=_attributes(credentials),
         **timeouts,
     )
+    attempt = partial(_log_in, attempt, credentials)
     connection = wait_for_reserved(attempt) if credentials.waits_if_full and not is_router else attempt()
     if credentials.eventual:
         try:
@@ -129,6 +130,17 @@ def connect(
             close(connection)
             raise
     return connection
+
+
+def _log_in(attempt: Callable[..., Connection], credentials: Credentials) -> Connection:
+    import mysql.connector
+
+    try:
+        return attempt()
+    except mysql.connector.Error as error:
+        if error.errno == LOGIN_DENIED and credentials.renew and (password := credentials.renew(credentials)):
+            return attempt(password=password)
+        raise
 
 
 def _attributes(credentials: Credentials) -> dict[str, str]:
@@ -275,6 +287,8 @@ class Credentials:
         cluster_uid: UID of the account's InnoDBCluster, if the step's pod is in the same namespace. It shows the other
             steps of that cluster that they can see the pod, so they may end its sessions once it is gone. For the
             source of a move, it is the UID of the Secret.
+        renew: Returns the password that has replaced that of rejected credentials, or an empty string. A step that
+            began before a rotation can therefore still connect after it.
     """
 
     user: str
@@ -283,3 +297,4 @@ class Credentials:
     eventual: bool = field(default=False, repr=False, compare=False)
     waits_if_full: bool = field(default=False, repr=False, compare=False)
     cluster_uid: str = field(default="", repr=False, compare=False)
+    renew: Callable[[Credentials], str] | None = field(default=None, repr=False, compare=False)

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from dataclasses import replace
+
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
@@ -23,7 +26,16 @@ def root_credentials(kube: Kube, cluster: Cluster) -> Credentials:
             f"Secret {name} has no key rootPassword (its keys: {', '.join(sorted(values)) or 'none'}). An "
             "InnoDBCluster's Secret must contain rootUser, rootHost and rootPassword."
         )
-    return credentials_for(kube, cluster, values.get("rootUser", "root"), values["rootPassword"])
+    first = credentials_for(kube, cluster, values.get("rootUser", "root"), values["rootPassword"])
+
+    def renew(rejected: Credentials) -> str:
+        if (rejected.user, rejected.password) == (first.user, first.password):  # Other logins are derived from it.
+            with suppress(StepError):
+                current = kube.secret(name).get("rootPassword", "")
+                return "" if current == first.password else current
+        return ""
+
+    return replace(first, renew=renew)
 
 
 def credentials_for(kube: Kube, cluster: Cluster, user: str, password: str) -> Credentials:

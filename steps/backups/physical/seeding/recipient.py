@@ -147,7 +147,7 @@ def undo_replica_role(connection: Connection) -> None:
 def accepts(address: str, credentials: Credentials) -> bool:
     """Return whether a server accepts the credentials. Raise Temporary if the server is unavailable."""
     try:
-        with session(address, SERVER_PORT, credentials):
+        with session(address, SERVER_PORT, replace(credentials, renew=None)):
             return True
     except StepError as error:
         if cause_number(error) == LOGIN_DENIED:
