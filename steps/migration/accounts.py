@@ -17,6 +17,7 @@ import mysql.connector
 
 from steps.backups.dump_format import ddl_writer
 from steps.backups.dump_format.ddl_reader import blank_quoted, statements
+from steps.backups.dump_format.needed_accounts import needed_accounts, read_definers, read_roles, with_roles
 from steps.backups.dump_format.source_settings import read_settings
 from steps.backups.loading.grants import allow_partial_revokes, split_grant
 from steps.backups.loading.rows import Target
@@ -54,15 +55,11 @@ PERCONA = (
 _SUCCESSORS = {"SET_USER_ID": ("SET_ANY_DEFINER", "ALLOW_NONEXISTENT_DEFINER")}
 _NO_SUCH_OBJECT = (1049, 1054, 1146, 1305)
 _RANDOM = "IDENTIFIED BY RANDOM PASSWORD ACCOUNT LOCK"
+_UNRELATED = "Accounts left out, unless you grant them a privilege on a moved schema by its name"
 _USERS = """
 SELECT CAST(user AS CHAR), CAST(host AS CHAR), account_locked = 'N', CAST(plugin AS CHAR),
   user_attributes->'$.additional_password' IS NOT NULL FROM mysql.user ORDER BY 1, 2
 """
-ROLES = "SELECT CONCAT(from_user, '@', from_host), CONCAT(to_user, '@', to_host) FROM mysql.role_edges"
-_DEFINERS = " UNION ".join(
-    f"SELECT CAST({kind}_schema AS CHAR), CAST(definer AS CHAR) FROM information_schema.{table}"
-    for kind, table in {"table": "views", "routine": "routines", "trigger": "triggers", "event": "events"}.items()
-)
 
 
 @dataclass
@@ -104,8 +101,11 @@ def choose_accounts(source: Connection, target: Connection, move: Move) -> Accou
     own = {account: user for account, user in _read_users(target).items() if account not in created_by_move}
     root = _current_user(target)
     application_names = unmanaged_users({name for name, _ in users}) - {_current_user(source), root}
-    copied = [account for account in users if account[0] in application_names and account not in own]
-    needed = _with_definers_and_roles(source, move, copied)
+    applications = {account for account in users if account[0] in application_names and account not in own}
+    schemas = set(Schemas.of(move).on(source))
+    copied = _with_access(source, move, schemas, applications)
+    definers = read_definers(source, schemas)
+    needed = with_roles(source, definers.union(map("@".join, copied)))
 
     result = Accounts()
     for account, user in own.items():
@@ -122,7 +122,7 @@ def choose_accounts(source: Connection, target: Connection, move: Move) -> Accou
                 result.note("Accounts that the cluster keeps as its own", account)
             continue
         if "@".join(account) not in needed:
-            result.note("Accounts left out", account)
+            result.note(_UNRELATED if account in applications else "Accounts left out", account)
             continue
         create, *grants = definitions[account]
         has_plugin = user.plugin in settings.plugins
@@ -140,7 +140,8 @@ def choose_accounts(source: Connection, target: Connection, move: Move) -> Accou
             result.unlock.append(account)
         result.wanted[account] = [create, *(_for_target(each, settings.privileges, result, account) for each in grants)]
     if move.host_map:
-        _map_hosts(result, move, taken={*users, *own}, referenced=_referenced_accounts(source, move))
+        roles = {role for role, _ in read_roles(source)}
+        _map_hosts(result, move, taken={*users, *own}, referenced=definers | roles)
     return result
 
 
@@ -171,12 +172,12 @@ def _map_hosts(result: Accounts, move: Move, taken: set[Account], referenced: se
             result.note("Definers and roles that also keep their old host, locked and with the same privileges", old)
 
 
-def _referenced_accounts(source: Connection, move: Move) -> set[str]:
-    return _definers(source, move) | {role for role, _ in query(source, ROLES)}
-
-
-def _definers(source: Connection, move: Move) -> set[str]:
-    return {definer for schema, definer in query(source, _DEFINERS) if Schemas.of(move).schema(schema)}
+def _with_access(source: Connection, move: Move, schemas: set[str], accounts: set[Account]) -> set[Account]:
+    """Return those of the accounts that the moved schemas need. If no schema stays behind, they need all."""
+    if schemas == set(Schemas().on(source)):
+        return accounts
+    needed = needed_accounts(source, schemas, with_global=not move.include)
+    return {account for account in accounts if "@".join(account) in needed}
 
 
 def _read_users(connection: Connection) -> dict[Account, _User]:
@@ -185,15 +186,6 @@ def _read_users(connection: Connection) -> dict[Account, _User]:
 
 def _current_user(connection: Connection) -> str:
     return str(query(connection, "SELECT CURRENT_USER()")[0][0]).rpartition("@")[0]
-
-
-def _with_definers_and_roles(source: Connection, move: Move, accounts: list[Account]) -> set[str]:
-    """Return `accounts`, the definers of the moved objects, and all of their roles, each as ``user@host``."""
-    needed = _definers(source, move) | set(map("@".join, accounts))
-    roles = query(source, ROLES)
-    while more := {role for role, grantee in roles if grantee in needed} - needed:
-        needed |= more
-    return needed
 
 
 def _hiding_obstacles(account: Account, root: str) -> list[str]:
@@ -223,15 +215,6 @@ def unmanaged_users(names: set[str]) -> set[str]:
     """Return those of a server's user names that belong neither to MySQL nor to a provider or an operator."""
     patterns = (*PROVIDERS, *(PERCONA if names >= set(PERCONA[:2]) else ()))
     return {name for name in names if not is_internal(name) and not any(fnmatchcase(name, p) for p in patterns)}
-
-
-def with_grantees(source: Connection, accounts: set[str]) -> set[str]:
-    """Return `accounts` and all accounts that have one of them as a role, directly or through other roles."""
-    found = set(accounts)
-    roles = query(source, ROLES)
-    while more := {grantee for role, grantee in roles if role in found} - found:
-        found |= more
-    return found
 
 
 def _for_target(grant: str, known: Collection[str], result: Accounts, account: Account) -> str:

@@ -9,10 +9,11 @@ from dataclasses import dataclass
 import mysql.connector
 from mysql.connector import errorcode
 
+from steps.backups.dump_format.needed_accounts import with_grantees
 from steps.clients.mysql.connection import Connection, query
 from steps.core.polling import poll
 from steps.core.text import counted, join_names
-from steps.migration.accounts import Account, Accounts, unmanaged_users, with_grantees, with_lock
+from steps.migration.accounts import Account, Accounts, unmanaged_users, with_lock
 from steps.migration.obstacle import Obstacle
 from steps.migration.source import is_replica, read_privileges
 

@@ -20,6 +20,7 @@ from steps.backups.dump_format.histograms import read_histograms
 from steps.backups.dump_format.layout import BaseNames
 from steps.backups.dump_format.limits import inexact_accounts, inexact_columns, with_second_password
 from steps.backups.dump_format.manifest import Manifest
+from steps.backups.dump_format.needed_accounts import needed_accounts
 from steps.backups.dump_format.row_reader import TableSource
 from steps.backups.dump_format.server_schema import (
     SchemaInfo,
@@ -253,6 +254,10 @@ def _write_definitions(
     connection = snapshot.control
     header = ddl_writer.Header(snapshot.hostname, snapshot.version.split("-")[0])
     accounts = read_accounts(connection, options.selection)
+    # A backup with only `exclude` keeps all accounts, because a recovery replays their later changes on it.
+    if accounts and options.selection.include:
+        needed = needed_accounts(connection, [schema.name for schema in catalog])
+        accounts = [account for account in accounts if "@".join(account) in needed]
     put(layout.INSTANCE, _instance(snapshot, options, catalog, names, accounts))
     for name in (layout.INSTANCE_SQL, layout.POST_SQL):
         put(name, header.of().encode())

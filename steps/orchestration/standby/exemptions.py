@@ -1,11 +1,11 @@
 """Finds the accounts and programs that can write in spite of `read_only`."""
 
+from steps.backups.dump_format.needed_accounts import with_grantees
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.connection import query
 from steps.cluster.operations.standby_fence import Primary
 from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
 from steps.cluster.state.operator.accounts import is_internal, names_in_secrets
-from steps.migration.accounts import with_grantees
 from steps.migration.other_writers import UNBOUND_ACCOUNTS, lasting_rows
 
 _ACCOUNTS = "SELECT CAST(user AS CHAR), CAST(host AS CHAR), account_locked = 'Y' FROM mysql.user ORDER BY 1, 2"
