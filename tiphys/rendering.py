@@ -16,7 +16,7 @@ from sensors.size import check_size
 from tiphys import rights
 from tiphys.chart import files as chart
 from tiphys.documentation import RUNBOOK_PAGES, SETTINGS_PAGE, reference_pages, settings_page
-from tiphys.install import kustomize, pack, parts
+from tiphys.install import kustomize, pack
 from tiphys.monitoring import alerts, dashboard, page
 from tiphys.yaml_text import as_yaml
 
@@ -149,7 +149,7 @@ class Rendering:
 
 def _chart_files(base_objects: list[dict[str, Any]]) -> dict[str, str]:
     files = {}
-    volume = kustomize.build(pack.folder() / parts.VOLUME)
+    volume = pack.gateway_objects()
     policies = kustomize.build(pack.folder() / "overlays" / "network-policies" / "component")
     for name, document in chart.documents([*base_objects, *volume, *policies]).items():
         if name.endswith(".json"):

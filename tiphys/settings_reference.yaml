@@ -169,7 +169,7 @@
     Secrets, but the messages of steps and this manual use the default names.
   column: value
   keys:
-    image.repository: The step image. The default is `ghcr.io/tiphys/step`.
+    image.repository: The step image. A first install and Argo CD require it, and `helm upgrade` keeps the installed one.
     image.tag: The default is the chart's version. Quote a tag such as `"1.10"`.
     image.digest: "`sha256:...`. It selects the image regardless of the tag."
     imagePullSecrets: Secret names, which are added to every ServiceAccount.

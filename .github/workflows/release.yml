@@ -1,4 +1,4 @@
-# The tag vX.Y.Z publishes the step image for amd64 and arm64 as ghcr.io/OWNER/step:X.Y.Z (the tag that the manifests
+# The tag vX.Y.Z publishes the step image for amd64 and arm64 as ghcr.io/OWNER/step:X.Y.Z (which the chart and the kit
 # use) and :vX.Y.Z, and then the Helm chart as oci://ghcr.io/OWNER/charts/tiphys, version X.Y.Z. The GitHub release
 # gets the wheel and the rendered kit. The image and those files have attestations of their provenance.
 name: Release
@@ -84,10 +84,11 @@ jobs:
       - uses: azure/setup-helm@v4
         with:
           version: v4.2.0
-      - name: Make this owner's image the default
+      - name: Name this owner's image in the chart and the kit
         run: |
-          git grep -lzF ghcr.io/tiphys/step -- charts manifests steps tiphys workflows |
-            xargs -0 sed -i "s|ghcr.io/tiphys/step|ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/step|g"
+          image="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/step"
+          printf 'annotations:\n  tiphys.dev/step-image: %s\n' "$image" >>charts/tiphys/Chart.yaml
+          printf 'images:\n  - {name: registry.invalid/tiphys/step, newName: %s}\n' "$image" >>manifests/kit/kustomization.yaml
       - name: Build the wheel and the kit
         run: |
           make setup

@@ -1,9 +1,10 @@
 # The defaults install the team kit: templates, schedules, accounts and settings for the release's namespace.
 # The manual is docs/helm.md in the Tiphys repository.
 
-# The step image. Until a release is published, build it yourself from images/step/Dockerfile.
+# The step image. To build it, use images/step/Dockerfile.
 image:
-  repository: ghcr.io/tiphys/step
+  # Required for a first install, and with Argo CD. Default: the installed repository.
+  repository: ""
   # Default: the chart's appVersion. The image must be built from the same version as the chart.
   tag: ""
   # For example sha256:0123... If set, it selects the image regardless of the tag.

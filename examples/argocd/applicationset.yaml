@@ -12,7 +12,8 @@ spec:
     - list:
         elements:
           - namespace: orders
-            nodePermissions: "true"
+            # "true" allows drain drills. See docs/teams.md#node-permissions.
+            nodePermissions: "false"
             eventsNamespace: ""
           - namespace: payments
             nodePermissions: "false"

@@ -69,7 +69,7 @@ spec:
           }]
         }
       container:
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         securityContext: &container-security
           allowPrivilegeEscalation: false
           capabilities: {drop: [ALL]}
@@ -110,7 +110,7 @@ spec:
       securityContext: *pod-security
       podSpecPatch: *argo-containers
       container:
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         securityContext: *container-security
         resources: *resources
         args: ["{{workflow.namespace}}", *copy]

@@ -6,7 +6,7 @@
 from hera.workflows import Container, Env, Parameter, Resources, SecretEnv, Step, Steps, WorkflowTemplate
 from hera.workflows.models import Capabilities, PodSecurityContext, SeccompProfile, SecurityContext, TemplateRef
 
-IMAGE = "ghcr.io/tiphys/step:0.10.0"
+IMAGE = "registry.invalid/tiphys/step:0.10.0"
 CLUSTER = "{{workflow.parameters.cluster}}"
 COPY = "copy-{{=split(workflow.uid, '-')[0]}}"
 ROUTER = "$({{=upper(replace(inputs.parameters.cluster, '-', '_'))}}_SERVICE_HOST)"

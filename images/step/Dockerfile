@@ -1,6 +1,6 @@
 # The image of every step: Python, the client libraries and the step program. Steps need no shell, run as a non-root
 # user, and write only to /tmp.
-# Build from the repository root:  docker build --platform linux/amd64 -f images/step/Dockerfile -t ghcr.io/tiphys/step:0.10.0 .
+# Build from the repository root:  docker build --platform linux/amd64 -f images/step/Dockerfile -t registry.invalid/tiphys/step:0.10.0 .
 # Export a CycloneDX SBOM:         docker build -f images/step/Dockerfile --target sbom -o . .
 ARG BASE=docker.io/library/python:3.13-slim
 

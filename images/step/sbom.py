@@ -49,7 +49,9 @@ def sbom() -> dict[str, Any]:
         "bomFormat": "CycloneDX",
         "specVersion": "1.6",
         "version": 1,
-        "metadata": {"component": {"type": "container", "name": "ghcr.io/tiphys/step", "version": version("tiphys")}},
+        "metadata": {
+            "component": {"type": "container", "name": "registry.invalid/tiphys/step", "version": version("tiphys")}
+        },
         "components": [
             {
                 "type": "platform",

@@ -1,3 +1,6 @@
+# The source of `tiphys install --backup-volume` and of the chart's value backupVolume, which also create the Secret
+# tiphys-s3 and the artifact repository. See docs/backup-volume.md. This folder has no kustomization, because
+# `kubectl delete -k` would delete the claim.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -91,7 +94,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
         - name: proxy
-          image: ghcr.io/tiphys/step:0.9.0
+          image: registry.invalid/tiphys/step:0.10.0
           command: [python, -m, steps.backups.volume.proxy, /data/tiphys, "127.0.0.1:7071"]
           ports:
             - {name: http, containerPort: 7070}

@@ -11,7 +11,6 @@ resources:
   - dropped-events.yaml
   - eventbus.yaml
   - incidents.yaml
-  - namespace.yaml
   - notify-state.yaml
   - probe.yaml
   - roles-calls.yaml

@@ -26,12 +26,12 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: operator
-          image: ghcr.io/tiphys/mysql-local:9.7.4
+          image: registry.invalid/tiphys/mysql-local:9.7.4
           imagePullPolicy: IfNotPresent
           args: [operator]
           env:
             # Image of the cluster pods. The tag is the MySQL version.
-            - {name: TIPHYS_MYSQL_IMAGE, value: ghcr.io/tiphys/mysql-local}
+            - {name: TIPHYS_MYSQL_IMAGE, value: registry.invalid/tiphys/mysql-local}
           resources:
             requests: {cpu: 100m, memory: 96Mi}
             limits: {memory: 512Mi}

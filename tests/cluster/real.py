@@ -90,13 +90,14 @@ class Real:
 
     def install(self) -> None:
         """Apply manifests/base without Argo's custom resources, to create the service accounts and RBAC rules."""
-        self.apply(*(item for item in base() if item["kind"] == "Namespace"))
-        self.apply(*(item for item in base() if item["kind"] != "Namespace"))
+        self.kubectl("apply", "-f", str(BASE.parent / "namespace.yaml"))
+        self.apply(*base())
 
     def uninstall(self) -> None:
-        cluster_scoped = [item for item in base() if item["kind"].startswith(("ClusterRole", "Namespace"))]
+        cluster_scoped = [item for item in base() if item["kind"].startswith("ClusterRole")]
         listed = {"apiVersion": "v1", "kind": "List", "items": cluster_scoped}
         self.kubectl("delete", "--ignore-not-found", "-f", "-", stdin=json.dumps(listed))
+        self.kubectl("delete", "--ignore-not-found", "namespace", NAMESPACE)
 
     def running(self, namespace: str, app: str, count: int, seconds: float = LIMIT_SECONDS) -> list[Object]:
         """Wait until an application has exactly `count` pods and all are ready, and return them."""

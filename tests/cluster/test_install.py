@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
+from tests.help.tiphys.install import IMAGE
 from tiphys import rights
 from tiphys.cli import cli
 from tiphys.install import pack
@@ -45,6 +46,7 @@ def kubectl(monkeypatch: pytest.MonkeyPatch) -> Iterator[Kubectl]:
     yield call
     if call("-n", "tiphys", "get", "configmap", "tiphys-install", "--ignore-not-found").strip():
         run("uninstall", "--yes", "--force")
+    call("delete", "namespace", "tiphys", "--ignore-not-found")
 
 
 def run(*words: str, code: int = 0) -> str:
@@ -55,7 +57,7 @@ def run(*words: str, code: int = 0) -> str:
 
 def install(*words: str) -> tuple[str, float]:
     began = time.monotonic()
-    return run("install", "--no-wait", "--skip-checks", *words), round(time.monotonic() - began, 1)
+    return run("install", "--no-wait", "--skip-checks", IMAGE, *words), round(time.monotonic() - began, 1)
 
 
 def actual_rights(kubectl: Kubectl, account: str, folder: Path) -> set[tuple[object, ...]]:
@@ -82,9 +84,9 @@ def actual_rights(kubectl: Kubectl, account: str, folder: Path) -> set[tuple[obj
 def test_install_is_idempotent_reports_conflicts_and_uninstalls_cleanly(
     kubectl: Kubectl, figures: list[dict[str, object]], tmp_path: Path
 ) -> None:
-    assert "0 would be unchanged" in run("install", "--dry-run", "--skip-checks")
+    assert "0 would be unchanged" in install("--dry-run")[0]
     assert kubectl("get", "namespace", "tiphys", "--ignore-not-found") == ""
-    first, first_seconds = install()
+    first, first_seconds = install("--node-permissions")
     assert "0 changed, 0 unchanged, 0 removed" in first
     again, again_seconds = install()
     assert "No change" in again
@@ -111,7 +113,7 @@ def test_install_is_idempotent_reports_conflicts_and_uninstalls_cleanly(
     assert kubectl("-n", "tiphys", "get", "networkpolicies,poddisruptionbudgets", "-o", "name") == ""
 
     began = time.monotonic()
-    assert "removed   Namespace/tiphys" in run("uninstall", "--yes")
+    assert "The namespace stays" in run("uninstall", "--yes")
     left = kubectl("-n", "tiphys", "get", EVERYWHERE, "-o", "name", "--ignore-not-found").split()
     assert [item for item in left if "kube-root-ca" not in item and not item.endswith("/default")] == []
     assert "tiphys" not in kubectl("get", "clusterroles,clusterrolebindings", "-o", "name")

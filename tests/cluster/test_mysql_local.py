@@ -38,10 +38,12 @@ def operator(real: Real) -> Iterator[None]:
         if not real.kubectl("get", "crd", kind["metadata"]["name"], "--ignore-not-found").strip():
             real.apply(kind)
     if not existed:
+        real.kubectl("apply", "-f", str(MANIFESTS / "namespace.yaml"))
         real.kubectl("apply", "-k", str(MANIFESTS))
     yield
     if not existed:
         real.kubectl("delete", "-k", str(MANIFESTS), "--wait=false")
+        real.kubectl("delete", "namespace", OPERATOR, "--wait=false")
 
 
 def test_trial_cluster_starts_and_survives_deletion_of_the_primary_pod(

@@ -47,8 +47,7 @@ def documents(base: Iterable[Object]) -> dict[str, Object]:
     files[f"{OBJECTS}/Chart.yaml"] = _subchart_metadata()
     files["route-scopes.json"] = route_scopes()
     for manifest in [*objects, *delegation.build(moved, NAMESPACE, "@INSTANCE_ID@")]:
-        if (part := parts.part_of(manifest)) != parts.NAMESPACE:
-            files[_path(part, manifest)] = parts.with_suffix(manifest, NAMESPACE)
+        files[_path(parts.part_of(manifest), manifest)] = parts.with_suffix(manifest, NAMESPACE)
     return files | {_path(SHARED_EVENTS, manifest): manifest for manifest in _on_shared_bus(moved)}
 
 

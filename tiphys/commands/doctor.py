@@ -104,7 +104,6 @@ def _examine(
         check_argo,
         check_bucket,
         check_delegation,
-        check_images,
         check_notifications,
         check_parts,
         check_quota,
@@ -132,8 +131,11 @@ def _examine(
         installed = check_step_image.of([*found.objects, *check_parts.installed_accounts(kube)])
         image = check_step_image.of(objects) if requested.step_image or requested.pull_secret else installed
         image = image or check_step_image.of(objects)
-        yield from check_images.unpublished(kube, image)
-        if image and not skip_image and plan.has_namespace(kube):
+        if image is None or skip_image:
+            return
+        if not options.step_image:
+            yield check_step_image.unnamed(kube, image)
+        elif plan.has_namespace(kube):
             yield check_step_image.check(kube, image)
 
     results = chain(

@@ -78,8 +78,8 @@ WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
     "--step-image",
     metavar="REPOSITORY",
     default="",
-    help="Repository of the step image, without a tag. The tag is always the Tiphys version. [default: "
-    "unchanged, or ghcr.io/tiphys/step]",
+    help="Repository of the step image, without a tag. The tag is always the Tiphys version. A first install "
+    "requires it. [default: unchanged]",
 )
 @click.option(
     "--pull-secret",
@@ -185,6 +185,7 @@ def install(  # noqa: C901
     selected = selection.select(
         kube, found, requested, selection.Parts(events, node_permissions, events_namespace, kit), s3
     )
+    _require_image(selected)
     if node_permissions is False and selected.leaves_nodes:
         click.echo("Any existing node permissions stay, because only an administrator can revoke them.", err=True)
     options = selected.options
@@ -274,6 +275,14 @@ def _refuse_helm(kube: Kube, found: Existing) -> None:
         )
 
 
+def _require_image(selected: Selection) -> None:
+    if not selected.options.step_image:
+        raise ToolError(
+            "nothing was installed, because a first install needs the name of the step image. Build and push the "
+            "image as docs/install.md describes, and add --step-image REPOSITORY"
+        )
+
+
 def _grant(kube: Kube, *, dry_run: bool, diff: bool, force: bool) -> None:
     """Apply only the namespace's node permissions."""
     from tiphys.install import apply, applyset, existing, node_permissions, pack, parts, plan
@@ -300,7 +309,7 @@ def _grant(kube: Kube, *, dry_run: bool, diff: bool, force: bool) -> None:
 
 
 def _announce_node_permissions(install_plan: Plan, namespace: str) -> None:
-    """Warn if the plan grants node permissions, which the first install in a cluster does by default."""
+    """Explain the node permissions if the plan grants them."""
     from tiphys.install import node_permissions, parts, plan
 
     if any(parts.part_of(change.wanted) == parts.NODES for change in install_plan.by(plan.CREATE)):
@@ -354,14 +363,12 @@ def _check_cluster(kube: Kube, objects: list[dict[str, Any]], s3: S3 | None, the
     Raises:
         ToolError: The install would fail, or would wait for something that cannot become ready.
     """
-    from tiphys.doctor import check_images, check_step_image
     from tiphys.doctor.check_parts import repository
     from tiphys.doctor.findings import ERROR, OK
     from tiphys.doctor.run import examine
     from tiphys.install.bus import needs_default_class
 
     results = [*examine(kube, objects, s3), *(() if s3 else repository(kube, objects))]
-    results += check_images.unpublished(kube, check_step_image.of(objects))
     for result in results:
         if result.level != OK:
             _print_finding(result.for_namespace(kube.namespace))

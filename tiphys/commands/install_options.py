@@ -60,8 +60,7 @@ def part_options(function: Callable[..., Any]) -> Callable[..., Any]:
         click.option(
             "--node-permissions/--no-node-permissions",
             default=None,
-            help="Include the cluster-wide permissions that drain drills need. [default: unchanged; a cluster's first "
-            "installation includes them unless you select parts, such as with --kit]",
+            help="Include the cluster-wide permissions that drain drills need. [default: unchanged, or no]",
         ),
         click.option(
             "--events/--no-events",

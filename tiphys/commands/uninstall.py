@@ -41,8 +41,8 @@ def uninstall(  # noqa: C901
 
     Installations in other namespaces are not affected.
 
-    MySQL clusters and their data, backups and reports are kept. Finished runs are also kept, except for scheduled ones.
-    The namespace is deleted only if `tiphys install` created it and it is otherwise empty.
+    The namespace, MySQL clusters and their data, backups, the backup key and reports are kept. Finished runs are also
+    kept, except for scheduled ones.
     """
     from tiphys.clients.objects import display_name
     from tiphys.install import remove
@@ -57,7 +57,7 @@ def uninstall(  # noqa: C901
     for line in blocking:
         click.echo(line, err=True)
     if dry_run:
-        for item in [*removal.objects, *([removal.namespace] if removal.namespace and removal.takes_namespace else [])]:
+        for item in removal.objects:
             click.echo(f"would be removed: {display_name(item)}")
         for cluster in removal.guarded:
             click.echo(f"would be removed: the join guard's event in the members of {cluster}")
@@ -78,17 +78,10 @@ def uninstall(  # noqa: C901
     if not yes:
         click.confirm(f"Remove {summary}?", abort=True)
     try:
-        remaining = remove.execute(kube, removal, seconds=timeout, report=_print_action)
+        remove.execute(kube, removal, seconds=timeout, report=_print_action)
     finally:
         click.echo(CLEAR if sys.stdout.isatty() else "", unescaped(sys.stdout), nl=False)
-    click.echo(f"Removed {summary}.")
-    if removal.namespace is None:
-        click.echo(
-            f"Namespace {kube.namespace} was kept, because it existed before the install\nor you lack permission to "
-            "delete it."
-        )
-    elif remaining:
-        click.echo(f"Namespace {kube.namespace} was kept, because it contains {len(remaining)} other objects.")
+    click.echo(f"Removed {summary}. The namespace stays.")
 
 
 def _revoke(kube: Kube, *, dry_run: bool, force: bool) -> None:

@@ -1,4 +1,4 @@
-"""Checks the name and the pull Secret of the step image."""
+"""Checks the pull Secret of the step image."""
 
 from __future__ import annotations
 
@@ -6,21 +6,11 @@ from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
 from tiphys.clients.objects import Kube
-from tiphys.doctor.check_step_image import StepImage
 from tiphys.doctor.findings import OK, WARNING, Finding
 from tiphys.errors import Forbidden, NotFound
 from tiphys.install.images import pull_secrets
 
 KEY = ".dockerconfigjson"
-_UNCLAIMED = "ghcr.io/tiphys/"
-
-
-def unpublished(kube: Kube, step: StepImage | None) -> Iterator[Finding]:
-    """Warn about the default image name. The local platform pulls nothing."""
-    if step and step.name.startswith(_UNCLAIMED) and kube.where.platform is None:
-        text = f"this project has not published {step.name}; whoever does could read your databases and backups"
-        fix = ("build the image, push it to your registry, and pass --step-image; see docs/install.md",)
-        yield Finding("image-name", WARNING, text, fix)
 
 
 def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:

@@ -87,6 +87,10 @@ def check(kube: Kube, image: StepImage, seconds: float = SECONDS) -> Finding:
         return Finding(CHECK, WARNING, f"{image.name} could not be checked: {error.message}")
 
 
+def unnamed(kube: Kube, placeholder: StepImage) -> Finding:
+    return Finding(CHECK, WARNING, "not checked, because --step-image was not given", _fix(kube, placeholder))
+
+
 def probe_pod(image: StepImage, seconds: float, *, has_account: bool) -> Object:
     """Return a pod that meets the restricted Pod Security Standard and has no API token."""
     container = {
@@ -174,10 +178,9 @@ def _platforms(kube: Kube, image: StepImage) -> str:
 
 def _fix(kube: Kube, image: StepImage) -> tuple[str, ...]:
     tag = version("tiphys")
-    is_default = image.name.startswith(f"{images.STEP}:")
-    repository = "REGISTRY/tiphys-step" if is_default else image.name.partition("@")[0].rpartition(":")[0]
+    repository = images.repository_of(image.name).replace(images.STEP, "REGISTRY/tiphys-step")
     return (
-        "until a release is published, you build the image yourself. In a checkout of this version, run:",
+        "to build the image in a checkout of this version, run:",
         f"docker build --platform {_platforms(kube, image)} -f images/step/Dockerfile -t {repository}:{tag} .",
         f"docker push {repository}:{tag}",
         f"then install with --step-image {repository}, and with --pull-secret NAME if the registry is private",

@@ -8,7 +8,7 @@ from steps.clients.kube.api import Object
 from steps.clients.s3.settings import CONFIG_MAP as SETTINGS
 from tiphys.clients.objects import Kube, UnknownKind
 from tiphys.errors import Forbidden
-from tiphys.install import applyset, artifacts, instance, node_permissions, ownership
+from tiphys.install import applyset, artifacts, images, instance, node_permissions, ownership
 
 
 @dataclass(frozen=True)
@@ -35,6 +35,13 @@ class Existing:
     @property
     def templates(self) -> list[Object]:
         return [item for item in self.objects if item["kind"] == "WorkflowTemplate"]
+
+    @property
+    def step_repository(self) -> str:
+        """The repository of the image that backups run, or "" if Tiphys is not installed."""
+        specs = [item["spec"] for item in self.templates if item["metadata"]["name"] == "backup"]
+        steps = [step for spec in specs for step in spec.get("templates") or [] if "container" in step]
+        return images.repository_of(steps[0]["container"]["image"]) if steps else ""
 
     @property
     def helm_release(self) -> str:

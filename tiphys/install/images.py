@@ -9,8 +9,8 @@ from typing import Any
 from steps.clients.kube.api import Object
 from tiphys.errors import ToolError
 
-STEP = "ghcr.io/tiphys/step"
-"""Default repository of the step image."""
+STEP = "registry.invalid/tiphys/step"
+"""Placeholder for the step image's repository in the manifests. Nobody can register a name under `.invalid`."""
 NONE = "none"
 """Value of --pull-secret that removes a saved Secret name."""
 _PART = r"[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*"
@@ -33,9 +33,14 @@ def check(repository: str, pull_secret: str) -> None:
         )
 
 
+def repository_of(image: str) -> str:
+    """Return the name of an image without its tag and digest."""
+    return re.sub(r"(:[^:/@]*)?(@.*)?$", "", image)
+
+
 def adapt(objects: list[Object], repository: str, pull_secret: str) -> list[Object]:
     """Return the objects changed to pull the step image from `repository`, using the Secret `pull_secret`."""
-    if repository and repository != STEP:
+    if repository:
         tag = version("tiphys")
         objects = [_replaced(item, f"{STEP}:{tag}", f"{repository}:{tag}") for item in objects]
     if pull_secret:

@@ -29,7 +29,8 @@ _NEXT = f"""
 The cluster and its S3 server are ready. Next:
   export AWS_ACCESS_KEY_ID={ACCESS_KEY}
   export AWS_SECRET_ACCESS_KEY=$(kubectl -n {S3} get secret s3 -o jsonpath='{{.data.ROOT_SECRET_KEY}}' | base64 -d)
-  tiphys install --s3-bucket tiphys --s3-endpoint http://s3.{S3}.svc:7070 --s3-region us-east-1
+  tiphys install --step-image {images.STEP} \\
+    --s3-bucket tiphys --s3-endpoint http://s3.{S3}.svc:7070 --s3-region us-east-1
 To delete the cluster: kind delete cluster --name {NAME}"""
 APPARMOR_PROFILE = Path("/etc/apparmor.d/usr.sbin.mysqld")
 """The profile of the host's MySQL also confines the servers in kind's nodes (kubernetes-sigs/kind#1179)."""
@@ -46,7 +47,7 @@ def commands(config: Path, keys: Path, image: str | None) -> list[str]:
     Args:
         config: The kind configuration file.
         keys: Environment file with the S3 server's keys.
-        image: Step image to build and load onto the nodes, or None to let them pull it.
+        image: Step image to build and load onto the nodes, or None outside a checkout.
     """
     lines = [f"kind create cluster --name {NAME} --config {shlex.quote(str(config))} --wait {WAIT}"]
     if image:
@@ -55,6 +56,7 @@ def commands(config: Path, keys: Path, image: str | None) -> list[str]:
         lines.append(f"kind load docker-image --name {NAME} {image}")
     for part in upstream.ALL:
         lines += part.install_commands
+    lines.append(f"kubectl apply -f {shlex.quote(str(pack.folder() / S3 / 'storage.yaml'))}")
     lines.append(f"kubectl apply -k {shlex.quote(str(pack.folder() / S3))}")
     lines.append(f"kubectl -n {S3} create secret generic s3 --from-env-file={shlex.quote(str(keys))}")
     for namespace in (*(part.namespace for part in upstream.ALL), S3):

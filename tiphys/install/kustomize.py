@@ -40,6 +40,11 @@ def build(folder: Path, onto: list[Object] | None = None) -> list[Object]:
     return _copy(_build(folder, onto or []))
 
 
+def read(file: Path) -> list[Object]:
+    """Return the objects in a file that no kustomization lists. Raise KustomizeError if it cannot be read."""
+    return _copy(_read(file))
+
+
 def build_layers(folders: Iterable[Path], namespace: str) -> list[Object]:
     """Return the objects of a Kustomization and of the Components that follow it, moved to `namespace`.
 
@@ -86,7 +91,7 @@ def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
 def _moved(objects: list[Object], namespace: str) -> list[Object]:
     """Move the objects to `namespace`, copying only the parts that change."""
     moved = [{**manifest, "metadata": dict(manifest["metadata"])} for manifest in objects]
-    old_namespaces = {manifest["metadata"]["name"] for manifest in moved if manifest["kind"] == "Namespace"}
+    old_namespaces = {manifest["metadata"].get("namespace") for manifest in moved} - {None}
     for manifest in moved:
         if manifest["kind"] == "Namespace":
             manifest["metadata"]["name"] = namespace

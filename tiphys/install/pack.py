@@ -60,7 +60,7 @@ class InstallOptions:
         allow: Address ranges that may access the Ingress.
         repository: GitHub OWNER/REPOSITORY that may start runbooks, or "".
         s3_port: Port of the S3 server, which network policies must allow. 0 if unknown.
-        step_image: Repository of the step image, or "" for the default.
+        step_image: Repository of the step image, or "" to leave the placeholder.
         pull_secret: Name of the image pull Secret, or "".
         instance_id: Instance ID of the Argo Workflows controller, or "".
         events_namespace: Namespace of the shared event bus, or "".
@@ -100,10 +100,9 @@ class InstallOptions:
     def remembered(self) -> dict[str, str]:
         """Serialize the options as ConfigMap data, so that a later install can reuse them."""
         values = {"overlays": ",".join(self.overlays), "host": self.host, "allow": ",".join(self.allow)}
-        image = "" if self.step_image == images.STEP else self.step_image
         optional = {
             "repository": self.repository,
-            "step-image": image,
+            "step-image": self.step_image,
             "pull-secret": self.pull_secret,
             "instance-id": self.instance_id,
             "events": "" if self.events else "off",
@@ -176,6 +175,7 @@ def load(options: InstallOptions, namespace: str) -> Pack:  # noqa: C901
     components = [folder() / "overlays" / name / "component" for name in names]
     try:
         objects = kustomize.build_layers([folder() / "base", *components], namespace)
+        objects += kustomize.in_namespace(kustomize.read(folder() / "namespace.yaml"), namespace)
     except kustomize.KustomizeError as error:
         raise ToolError(str(error)) from error
     objects = [manifest for manifest in objects if _is_selected(manifest, options)]
@@ -214,8 +214,13 @@ def load(options: InstallOptions, namespace: str) -> Pack:  # noqa: C901
     return Pack(version("tiphys"), namespace, sorted(objects, key=sort_key))
 
 
+def gateway_objects() -> list[Object]:
+    """Return the backup volume's claim and the objects that serve it."""
+    return kustomize.read(folder() / parts.VOLUME / "gateway.yaml")
+
+
 def _gateway(options: InstallOptions, namespace: str) -> list[Object]:
-    claim, account, service, deployment, policy = kustomize.build_layers([folder() / parts.VOLUME], namespace)
+    claim, account, service, deployment, policy = kustomize.in_namespace(gateway_objects(), namespace)
     pod, volume = deployment["spec"]["template"]["spec"], options.volume
     pod["containers"][0]["image"] = volume.get("image", pod["containers"][0]["image"])
     pod["volumes"][0]["persistentVolumeClaim"]["claimName"] = volume.get("existingClaim", claim["metadata"]["name"])

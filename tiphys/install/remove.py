@@ -56,22 +56,16 @@ class Removal:
     Attributes:
         objects: Objects to delete, in order, ending with the ApplySet parent.
         kept: Secrets that the user asked to keep.
-        namespace: The Namespace if the install created it, or None.
-        others: Other objects in the namespace, as ``Kind/name``. The namespace is kept if there are any.
+        others: Other objects in the namespace, as ``Kind/name``.
         notes: Messages for the user about anything else that is kept.
         guarded: The clusters from whose members the join guard's event is dropped first.
     """
 
     objects: list[Object]
     kept: list[Object]
-    namespace: Object | None
     others: list[str]
     notes: tuple[str, ...] = ()
     guarded: tuple[str, ...] = ()
-
-    @property
-    def takes_namespace(self) -> bool:
-        return self.namespace is not None and not self.others and not self.kept
 
 
 def plan_removal(kube: Kube, *, keep_secrets: bool) -> Removal:
@@ -101,18 +95,13 @@ def plan_removal(kube: Kube, *, keep_secrets: bool) -> Removal:
         f"{display_name(bus)} is kept, because it is used by {', '.join(ownership.other_users(kube, bus))}."
         for bus in buses
     ]
-    namespace = existing.find(kube, "v1", "Namespace", kube.namespace)
-    if namespace is not None and not applyset.is_member(namespace, kube.namespace):
-        namespace = None
-    if namespace is not None and not kube.is_allowed("delete", "", "namespaces"):
-        namespace = None
     kept = [item for item in installed if item["kind"] == "Secret" and keep_secrets]
     to_delete = [item for item in installed if item not in buses and item not in kept]
     to_delete += [run for run in _active_runs(kube) if _is_permanent(run)]
     to_delete = [*sorted(to_delete, key=order.sort_key, reverse=True), parent]
     own_names = {display_name(item) for item in to_delete}
     others = [item for item in all_objects(kube) if item not in own_names]
-    return Removal(to_delete, kept, namespace, others, tuple(notes), tuple(guarded_clusters(kube)))
+    return Removal(to_delete, kept, others, tuple(notes), tuple(guarded_clusters(kube)))
 
 
 def all_objects(kube: Kube) -> list[str]:
@@ -206,10 +195,8 @@ def _starts_guards(item: Object) -> bool:
     return item["kind"] == "Workflow" or display_name(item) == "CronWorkflow/schedule-binlogs"
 
 
-def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> list[str]:
-    """Delete the objects, and return the objects that remain in the namespace as ``Kind/name``.
-
-    The namespace is deleted last, if the install created it and it is empty.
+def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> None:
+    """Delete the objects.
 
     Raises:
         ToolError: Some objects still exist after `seconds`.
@@ -224,11 +211,6 @@ def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> 
     deadline = polling.now() + seconds
     delete_objects(kube, [item for item in removal.objects[:-1] if item not in starters], deadline, report)
     _remove(kube, removal.objects[-1:], deadline, report)
-    # List the namespace's objects again, because the deletions also removed dependents such as volume claims.
-    others = all_objects(kube)
-    if removal.namespace is not None and not others:
-        _remove_namespace(kube, removal.namespace, deadline, report)
-    return others
 
 
 def delete_objects(
@@ -318,28 +300,6 @@ def _remove(
                 "finalizer. If the controller that removes it no longer exists, run `kubectl patch` on them with "
                 f'\'{{"metadata":{{"finalizers":null}}}}\', and run `{retry_command}` again'
             )
-
-
-def _remove_namespace(kube: Kube, namespace: Object, deadline: float, report: Report) -> None:
-    kube.delete(namespace)
-
-    def find_remaining() -> list[Object]:
-        live = kube.find(namespace)
-        return [live] if live is not None and _is_same(namespace, live) else []
-
-    if remaining := wait_until_gone(find_remaining, deadline, report):
-        conditions = (remaining[0].get("status") or {}).get("conditions") or []
-        reason = "; ".join(
-            condition["message"]
-            for condition in conditions
-            if condition["status"] == "True" and condition.get("message")
-        )
-        name = namespace["metadata"]["name"]
-        raise ToolError(
-            f"everything is removed except the namespace {name}, which is still being deleted"
-            f"{f': {reason}' if reason else ''}. `kubectl get namespace {name} -o yaml` shows the reason"
-        )
-    report("removed", display_name(namespace))
 
 
 def _summarize(objects: list[Object]) -> str:

@@ -68,7 +68,7 @@ def values_schema(objects: list[Object]) -> Object:
     settings = sorted({*_setting_keys(objects), *OPTIONAL_SETTINGS, KILL_SWITCH})
     values = {
         "image": _fields(
-            repository=_matching(_REPOSITORY),
+            repository=_empty_or(_REPOSITORY),
             tag={"type": ["string", "integer"], "pattern": r"^([A-Za-z0-9_][A-Za-z0-9._-]{0,127})?$"},
             digest=_empty_or("sha256:[0-9a-f]{64}"),
         ),
@@ -108,8 +108,8 @@ def values_schema(objects: list[Object]) -> Object:
     }
     # Mark a value as required if the chart's templates cannot be rendered without it.
     # Even a value with a default can be missing, because Helm removes a value that the user sets to null.
-    for name in ("image", "s3", "backupKey"):
-        values[name]["required"] = ["repository" if name == "image" else "existingSecret"]
+    for name in ("s3", "backupKey"):
+        values[name]["required"] = ["existingSecret"]
     required = ["image", "s3", "backupKey", "artifactRepository", "argo", "nodePermissions", "events", "serviceAccount"]
     return {"$schema": "http://json-schema.org/draft-07/schema#", **_fields(**values), "required": required}
 

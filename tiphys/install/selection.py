@@ -63,18 +63,19 @@ def select(
     saved = InstallOptions.recall((found.parent or {}).get("data") or {})
     if found.parent is None and found.is_installed:
         saved = _with_installed_events(kube, saved)
+    saved = replace(saved, step_image=saved.step_image or found.step_repository)
     is_first = not found.is_installed and parts == Parts() and existing.is_first(kube, found.grant)
     events, events_namespace = _events(kube, saved, parts)
     if not events and (needing := _needing_events(requested)):
         raise ToolError(f"{needing} configures the webhook, which needs events; omit that option, or add --events")
-    nodes, leaves_nodes = _nodes(kube, found, parts, is_first)
+    nodes, leaves_nodes = _nodes(kube, found, parts)
     options = replace(
         _merged(requested, saved),
         s3_port=_s3_port(kube, s3),
         events=events,
         events_namespace=events_namespace,
         node_permissions=nodes,
-        suffixed=not (is_first or found.grant.has_plain_names),
+        suffixed=not found.grant.has_plain_names,
         own_repository=_needs_own_repository(kube, found, s3, is_first),
         own_bus=not events or _may_own_bus(kube.in_namespace(events_namespace), kube.namespace),
         own_namespace=_may_own_namespace(kube),
@@ -127,9 +128,9 @@ def _needing_events(requested: InstallOptions) -> str:
     return "--github" if requested.repository else f"--overlay {names[0]}" if names else ""
 
 
-def _nodes(kube: Kube, found: Existing, parts: Parts, is_first: bool) -> tuple[bool, bool]:
+def _nodes(kube: Kube, found: Existing, parts: Parts) -> tuple[bool, bool]:
     """Return two flags: whether to apply the node permissions, and whether to leave existing ones untouched."""
-    if parts.node_permissions or is_first:
+    if parts.node_permissions:
         return True, False
     if not found.grant.is_visible or not node_permissions.may_manage(kube):
         return False, True

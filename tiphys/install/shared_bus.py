@@ -133,9 +133,9 @@ def _references(manifest: Object) -> Iterator[tuple[Any, str | int]]:  # noqa: C
                 yield dependency, "eventSourceName"
         case "Ingress":
             yield from ((entry, "secretName") for entry in spec.get("tls", []) if "secretName" in entry)
-            for rule in spec["rules"]:
-                for path in rule["http"]["paths"]:
-                    yield path["backend"]["service"], "name"
+            backends = [path["backend"]["service"] for rule in spec["rules"] for path in rule["http"]["paths"]]
+            # With this port, the name refers to an action in the load balancer's annotations, and not to a Service.
+            yield from ((backend, "name") for backend in backends if backend["port"] != {"name": "use-annotation"})
         case "NetworkPolicy" | "PodDisruptionBudget":
             selector = _selector(manifest)
             for label in _POD_LABELS:

@@ -41,7 +41,7 @@ from workflows.building import sizes
 from workflows.building.security import CONTAINER, SCRATCH
 
 _VERSION = version("tiphys")
-IMAGE = f"ghcr.io/tiphys/step:{_VERSION}"
+IMAGE = f"registry.invalid/tiphys/step:{_VERSION}"
 """Image of every step, tagged with the package version."""
 
 ARTIFACT_FOLDER = "runs/{{workflow.name}}/{{workflow.uid}}"

@@ -21,12 +21,6 @@
   {{- end }}
 {{- end }}
 
-{{- define "tiphys.image" }}
-  {{- $image := .Values.image }}
-  {{- printf "%s:%s" $image.repository (include "tiphys.string" ($image.tag | default .Chart.AppVersion)) }}
-  {{- with $image.digest }}@{{ . }}{{ end }}
-{{- end }}
-
 {{- /* Returns the namespace as it appears in names on a shared bus (tiphys/install/shared_bus.py). */}}
 {{- define "tiphys.team" }}
   {{- $name := .Release.Namespace }}

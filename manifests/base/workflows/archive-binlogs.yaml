@@ -244,7 +244,7 @@ spec:
                 optional: true
           - name: TIPHYS_RUNBOOK
             value: archive-binlogs
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -352,7 +352,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: archive-binlogs
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"

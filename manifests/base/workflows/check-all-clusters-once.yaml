@@ -206,7 +206,7 @@ spec:
                 optional: true
           - name: TIPHYS_RUNBOOK
             value: check-all-clusters-once
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -660,7 +660,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: check-all-clusters-once
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"

@@ -138,7 +138,7 @@ spec:
                 fieldPath: metadata.uid
           - name: TIPHYS_RUNBOOK
             value: end-sessions
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -265,7 +265,7 @@ spec:
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_answered_run ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: end-sessions
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -378,7 +378,7 @@ spec:
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: end-sessions
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -581,7 +581,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: end-sessions
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -666,7 +666,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"

@@ -236,7 +236,7 @@ spec:
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: repair-cluster
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -471,7 +471,7 @@ spec:
             value: change-{cluster}
           - name: TIPHYS_RUNBOOK
             value: repair-cluster
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -587,7 +587,7 @@ spec:
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_requested_plan ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: repair-cluster
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -771,7 +771,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -909,7 +909,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: repair-cluster
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -993,7 +993,7 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"

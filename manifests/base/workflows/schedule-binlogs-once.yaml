@@ -274,7 +274,7 @@ spec:
                 optional: true
           - name: TIPHYS_RUNBOOK
             value: schedule-binlogs-once
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"
@@ -431,7 +431,7 @@ spec:
             value: '{{workflow.status}}'
           - name: TIPHYS_RUNBOOK
             value: schedule-binlogs-once
-        image: ghcr.io/tiphys/step:0.10.0
+        image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
             cpu: "1"

@@ -10,13 +10,6 @@ patches:
       kind: Any
       metadata:
         name: any
-  - target:
-      kind: Namespace
-    patch: |
-      $patch: delete
-      kind: Any
-      metadata:
-        name: any
   # Store reports in the repository of examples/kit-artifact-repository.yaml, not in the namespace's default one.
   - target:
       kind: WorkflowTemplate

@@ -15,6 +15,7 @@ from tests.help.e2e import prerequisites
 from tests.help.e2e.options import OPTIONS, Options
 from tests.help.programs.needed_programs import install
 from tiphys.errors import ToolError
+from tiphys.install.images import STEP
 
 TIERS = {
     "main": [
@@ -72,7 +73,7 @@ def parse_versions(_context, _parameter, text):
 
 
 def parse_image(_context, _parameter, image):
-    return image.removesuffix(f":{version('tiphys')}")
+    return image.removesuffix(f":{version('tiphys')}") or STEP
 
 
 def checked_versions(options):

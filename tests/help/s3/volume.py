@@ -10,12 +10,11 @@ from pathlib import Path
 from steps.clients.s3 import gateway
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.settings import Settings
-from tests.help import PROJECT
 from tests.help.local.platform import own_subnet
 from tests.help.programs.needed_programs import require
 from tests.help.suite.leftovers import marked
 from tests.help.waiting import eventually
-from tiphys.install import kustomize
+from tiphys.install import pack
 
 
 class GatewayPod:
@@ -38,7 +37,7 @@ class GatewayPod:
         return Bucket(settings.client(16), gateway.NAME)
 
     def __enter__(self):
-        objects = kustomize.build(PROJECT / "manifests" / "backup-volume")
+        objects = pack.gateway_objects()
         (pod,) = (item["spec"]["template"]["spec"] for item in objects if item["kind"] == "Deployment")
         server, proxy = (
             [word.replace("/data/tiphys", str(self.root)).replace("127.0.0.1", self.host) for word in each["command"]]

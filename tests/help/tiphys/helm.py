@@ -14,6 +14,7 @@ import yaml
 
 from tests.help import PROJECT
 from tests.help.programs.needed_programs import require
+from tiphys.install import images
 
 CHART = PROJECT / "charts" / "tiphys"
 
@@ -46,8 +47,15 @@ class Helm:
         assert (done.returncode == 0) is ok, done.stderr or done.stdout[-2000:]
         return done.stdout if ok else done.stderr
 
+    @property
+    def image(self) -> str:
+        """The option for a values file that names the manifests' image. Other values override it."""
+        file = self.home / "image.yaml"
+        file.write_text(json.dumps({"image": {"repository": images.STEP}}))
+        return f"--values={file}"
+
     def text(self, values: Object | str = "", namespace: str = "team-a", ok: bool = True) -> str:
-        return self.run("template", "tiphys", CHART, "--namespace", namespace, values=values, ok=ok)
+        return self.run("template", "tiphys", CHART, self.image, "--namespace", namespace, values=values, ok=ok)
 
     def objects(self, values: Object | str = "", namespace: str = "team-a") -> Objects:
         return parse(self.text(values, namespace))

@@ -16,12 +16,14 @@ from tiphys.cli import cli
 from tiphys.clients.cluster import Address, Cluster
 from tiphys.clients.objects import Kube
 from tiphys.errors import Forbidden
-from tiphys.install import pack
+from tiphys.install import images, pack
 
 Object = dict[str, Any]
 
 ARGO = "argoproj.io/v1alpha1"
 RBAC = "rbac.authorization.k8s.io/v1"
+IMAGE = f"--step-image={images.STEP}"
+"""The option that a first install requires."""
 MERGE = "application/merge-patch+json"
 _EVENTS_KINDS = ("EventBus", "EventSource", "Sensor")
 
@@ -58,7 +60,7 @@ def tiphys(command: str, *, code: int = 0, stdin: str = "") -> str:
 
 
 def install(options: str, **more: Any) -> str:
-    return tiphys(f"install --no-wait --skip-checks {options}", **more)
+    return tiphys(f"install --no-wait --skip-checks {IMAGE} {options}", **more)
 
 
 def versions(kube: Kube, api_version: str, *kinds: str) -> dict[str, str]:

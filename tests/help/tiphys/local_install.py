@@ -9,6 +9,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from tests.help.local.apiserver import ApiServer
+from tests.help.tiphys.install import IMAGE
 from tests.help.tiphys.overlays import copy_with_few_workflows
 from tiphys.cli import cli
 from tiphys.clients.cluster import Address, Cluster
@@ -49,4 +50,4 @@ def run(*args: str, code: int = 0, stdin: str = "") -> Result:
 
 
 def install(*args: str, **extra: Any) -> str:
-    return run("install", "--no-wait", "--skip-checks", *args, **extra).output
+    return run("install", "--no-wait", "--skip-checks", IMAGE, *args, **extra).output

@@ -23,6 +23,7 @@ from tests.help.scenarios.platform_run import UNSYNCED, Platform
 from tests.help.scenarios.schedules import postponed
 from tests.help.scenarios.shop_writers import TABLES, Shop, connect
 from tests.help.scenarios.two_sites import Site, TwoSites
+from tests.help.tiphys.install import IMAGE
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3600)]
 
@@ -62,7 +63,8 @@ def second(minio, first, tmp_path_factory):
         bucket = ("--s3-bucket=locked", f"--s3-endpoint={minio.url}", "--s3-region=us-east-1")
         # The local platform has one namespace, so the installer must take it for a Kubernetes cluster.
         cluster = f"--kubeconfig={site.home / 'kubeconfig'}"
-        done = platform.tiphys("install", cluster, "-n", "site-b", "--no-wait", "--skip-checks", "--no-events", *bucket)
+        options = (IMAGE, "--no-wait", "--skip-checks", "--no-events", *bucket)
+        done = platform.tiphys("install", cluster, "-n", "site-b", *options)
         assert done.returncode == 0, done.stdout + done.stderr
         for each in (first, site):
             key = {"key": base64.b64encode(bytes(range(32))).decode()}

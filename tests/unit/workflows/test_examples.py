@@ -174,7 +174,7 @@ def test_application_tolerates_a_node_drain_and_a_database_outage(folder: str) -
 def test_webapp_image_has_the_package_version() -> None:
     version = IMAGE.rpartition(":")[2]
     images = {c["image"] for _, spec in pods("webapp") for c in spec["containers"]}
-    assert images == {f"ghcr.io/tiphys/webapp:{version}"}
+    assert images == {f"registry.invalid/tiphys/webapp:{version}"}
 
 
 def test_migration_is_the_same_in_hera_and_in_yaml():

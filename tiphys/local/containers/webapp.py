@@ -1,4 +1,4 @@
-"""A sample database-backed web application, which the local platform runs for image ``ghcr.io/tiphys/webapp``.
+"""A sample database-backed web application, which the local platform runs for image ``registry.invalid/tiphys/webapp``.
 
 Like a typical application, it takes a pooled connection for each request, writes a row, reads it back and responds. A
 drill with `app-url` therefore shows what an application's users would experience. See ``examples/webapp``.

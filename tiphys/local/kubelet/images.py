@@ -12,12 +12,12 @@ from tiphys.local.kubelet.environment import expand
 from tiphys.local.process.launch import Launch, LaunchError
 from tiphys.local.process.settings import Settings, step_program
 
-STEP = "ghcr.io/tiphys/step:"
+STEP = "/tiphys/step:"
 MYSQL = "container-registry.oracle.com/mysql/community-"
-WEBAPP = "ghcr.io/tiphys/webapp:"
+WEBAPP = "/tiphys/webapp:"
 HOST = "localhost/host:1"
 
-KNOWN = (STEP + "*", MYSQL + "server:*", MYSQL + "router:*", MYSQL + "operator:*", WEBAPP + "*", HOST)
+KNOWN = (f"*{STEP}*", MYSQL + "server:*", MYSQL + "router:*", MYSQL + "operator:*", f"*{WEBAPP}*", HOST)
 
 
 class UnknownImage(LaunchError):
@@ -75,9 +75,9 @@ def launch(
         "args": [expand(argument, env) for argument in container.get("args") or []],
         "env": [{"name": name, "value": value} for name, value in env.items()],
     }
-    if image.startswith(STEP):
+    if STEP in image:
         return _step(resolved, pod, home)
-    if image.startswith(WEBAPP):
+    if WEBAPP in image:
         return Launch([sys.executable, "-m", "tiphys.local.containers.webapp", *resolved["command"], *resolved["args"]])
     if image == HOST:
         if not resolved["command"] + resolved["args"]:

@@ -9,6 +9,12 @@ metadata:
     app.kubernetes.io/part-of: tiphys
     tiphys.dev/part: events
   annotations:
+    # The webhook would ignore a query string such as ?dry-run=true, so the load balancer rejects it.
+    alb.ingress.kubernetes.io/actions.reject-query: >-
+      {"type": "fixed-response", "fixedResponseConfig": {"statusCode": "400", "contentType": "text/plain",
+      "messageBody": "A query string is not allowed. Put the parameters in the JSON body."}}
+    alb.ingress.kubernetes.io/conditions.reject-query: >-
+      [{"field": "query-string", "queryStringConfig": {"values": [{"value": "?*"}]}}]
     alb.ingress.kubernetes.io/healthcheck-path: /health
     alb.ingress.kubernetes.io/inbound-cidrs: 192.0.2.0/24
     alb.ingress.kubernetes.io/listen-ports: '[{"HTTPS": 443}]'
@@ -24,6 +30,14 @@ spec:
     - host: tiphys.example.com
       http:
         paths:
+          # The controller keeps the order of equal paths, so this rule must be first.
+          - path: /
+            pathType: Prefix
+            backend:
+              service:
+                name: reject-query
+                port:
+                  name: use-annotation
           - path: /
             pathType: Prefix
             backend:

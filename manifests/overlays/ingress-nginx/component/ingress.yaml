@@ -1,5 +1,6 @@
 # For controllers that read ingress-nginx annotations, such as Traefik with its kubernetesIngressNGINX provider.
 # ingress-nginx itself was retired in March 2026 and gets no security fixes. See docs/install.md.
+# Only a snippet annotation could reject a query string, and the controller refuses those by default.
 #
 # Exposes the webhook over TLS, and only to the listed addresses. Replace `tiphys.example.com` and 192.0.2.0/24 with
 # your own values. The certificate is in the Secret tiphys-tls. To have cert-manager create it, run:

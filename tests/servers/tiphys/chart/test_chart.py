@@ -16,7 +16,7 @@ from tests.help.local.apiserver import ApiServer
 from tests.help.tiphys.helm import CHART, Helm, Object, Objects, by_name, helm, of_kind, parse
 from tiphys.clients.cluster import Address, Cluster
 from tiphys.clients.secret_names import secret_name
-from tiphys.install import artifacts, credentials, images, instance, kustomize, pack
+from tiphys.install import artifacts, credentials, instance, kustomize, pack
 
 pytestmark = pytest.mark.variation
 
@@ -140,11 +140,12 @@ def test_output_depends_only_on_the_values(helm: Helm, custom_text: str) -> None
     # Another is the delegates' Roles, which wait for the policy if Helm can see the cluster.
     delegation = {"delegation": {"enabled": True}}
     assert helm.text(delegation) == helm.text(delegation)
+    # The step image's repository is looked up only if the values omit it.
     # The last is the event bus, which keeps its streamConfig if Helm can see the cluster. Argo CD passes only the APIs.
     events = {"events": {"enabled": True}}
     with_api = ("template", "tiphys", CHART, "--namespace=team-a", "--api-versions=argoproj.io/v1alpha1/EventBus")
-    assert helm.run(*with_api, values=events) == helm.text(events)
-    exceptions = ("backup-volume.yaml", "_delegation.tpl", "_stream.tpl")
+    assert helm.run(*with_api, helm.image, values=events) == helm.text(events)
+    exceptions = ("backup-volume.yaml", "_delegation.tpl", "_image.tpl", "_stream.tpl")
     source = "".join(path.read_text() for path in (CHART / "templates").iterdir() if path.name not in exceptions)
     assert (
         re.findall(r"\b(?:lookup|rand\w+|uuidv4|now|gen[A-Z]\w+|Capabilities|Revision|Is(?:Install|Upgrade))\b", source)
@@ -165,8 +166,8 @@ def test_every_step_uses_the_image_with_tag_and_digest(custom: Objects) -> None:
     assert set(values_at(list(custom.values()), "image")) == {f"registry.example.com:5000/dba/step:20261226@{DIGEST}"}
 
 
-def test_default_image_is_that_of_the_manifests() -> None:
-    assert yaml.safe_load((CHART / "values.yaml").read_text())["image"]["repository"] == images.STEP
+def test_chart_has_no_default_image(helm: Helm) -> None:
+    assert "set image.repository" in helm.run("template", "tiphys", CHART, ok=False)
     assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] == version("tiphys")
 
 

@@ -51,7 +51,7 @@ def test_teams_get_separate_objects_and_cannot_grant_themselves_more(helm: Helm,
     payments = render(helm, applications()["tiphys-payments"], edited)
 
     assert identities(orders) & identities(payments) == set()
-    assert {namespace for namespace, _, _ in identities(orders)} == {"orders", ""}
+    assert {namespace for namespace, _, _ in identities(orders)} == {"orders"}
     assert {namespace for namespace, _, _ in identities(payments)} == {"payments", "events"}
     assert of_kind(payments, "Sensor")
     for team, objects in (("orders", orders), ("payments", payments)):
@@ -68,3 +68,18 @@ def test_applications_use_this_version_and_never_replace_objects() -> None:
     for application in applications().values():
         assert application["spec"]["sources"][0]["targetRevision"] == f"v{version('tiphys')}"
         assert "Replace=true" not in application["spec"]["syncPolicy"].get("syncOptions", [])
+
+
+@pytest.mark.variation
+def test_deleting_or_pruning_an_application_keeps_all_data(helm: Helm, tmp_path: Path) -> None:
+    volume = tmp_path / "volume.yaml"
+    no_bucket = {"bucket": "", "region": "", "useSDKCreds": False}
+    values = {"backupVolume": {"size": "1Gi", "createSecret": False}, "artifactRepository": no_bucket}
+    volume.write_text(yaml.safe_dump(values))
+    application = applications()["tiphys-orders"]
+    objects = render(helm, application, volume)
+    assert "managedNamespaceMetadata" not in application["spec"]["syncPolicy"]
+    assert not {"Namespace", "InnoDBCluster", "Secret"} & {kind for kind, _ in objects}
+    (claim,) = of_kind(objects, "PersistentVolumeClaim")
+    options = claim["metadata"]["annotations"]["argocd.argoproj.io/sync-options"].split(",")
+    assert {"Prune=false", "Delete=false"} <= set(options)

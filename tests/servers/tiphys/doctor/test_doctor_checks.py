@@ -188,9 +188,9 @@ def test_restricted_user_is_shown_which_namespaces_were_searched(kube: Kube) -> 
 def test_operator_or_stand_in_is_detected_but_a_sidecar_is_not(kube: Kube) -> None:
     image = "container-registry.oracle.com/mysql/community-operator:9.1.0-2.2.2"
     server = deployment("demo", image, 3, {"mysql.oracle.com/cluster": "demo"})
-    stand_in_server = deployment("demo2", "ghcr.io/tiphys/mysql-local:9.7.4", 1, {"app": "x"}, "mysqld")
+    stand_in_server = deployment("demo2", "registry.invalid/tiphys/mysql-local:9.7.4", 1, {"app": "x"}, "mysqld")
     assert list(check_controllers._controllers(upstream.MYSQL, [server, stand_in_server])) == []
-    put(kube, deployment("mysql-local-operator", "ghcr.io/tiphys/mysql-local:9.7.4", 1, None, "operator"))
+    put(kube, deployment("mysql-local-operator", "registry.invalid/tiphys/mysql-local:9.7.4", 1, None, "operator"))
     found = check_controller(kube, upstream.MYSQL)
     assert found.level == "ok" and "stand-in, for tests and trials only" in found.text
     put(kube, {**deployment("mysql-operator", image, 2), "kind": "StatefulSet"})
@@ -210,7 +210,7 @@ def test_restricted_pod_security_level_is_a_warning_for_oracles_operator(kube: K
     assert (found.check, found.level) == ("namespace", "warning") and "restricted" in found.text
     assert "label --overwrite namespace tiphys pod-security.kubernetes.io/enforce=baseline" in found.fix[-1]
     assert check("baseline").level == "ok"
-    put(kube, deployment("mysql-local-operator", "ghcr.io/tiphys/mysql-local:9.7.4", 1, None, "operator"))
+    put(kube, deployment("mysql-local-operator", "registry.invalid/tiphys/mysql-local:9.7.4", 1, None, "operator"))
     assert check("restricted").level == "ok", "the stand-in's pods meet the restricted level"
     assert check(None).level == "ok"
 

@@ -15,6 +15,7 @@ from steps.core.runbook import declarations
 from tests.help.programs.needed_programs import require
 from tests.help.tiphys import argo_requests as argo
 from tests.help.tiphys.helm import CHART, Helm
+from tests.help.tiphys.install import IMAGE
 from tests.help.tiphys.kube_apiserver import ADMIN, kube_apiserver
 from tests.help.waiting import eventually
 from tiphys.argo.arguments import declared, workflow
@@ -22,7 +23,7 @@ from tiphys.argo.rules import rules_by_parameter
 from tiphys.cli import cli
 from tiphys.doctor import check_delegation
 from tiphys.errors import Denied, Forbidden, NotFound
-from tiphys.install import pack
+from tiphys.install import images, pack
 from tiphys.install.delegation import probe
 from tiphys.install.delegation.rules import RULES
 from tiphys.merge_patch import merge
@@ -60,7 +61,7 @@ OWN_ROLES = {
     "templates": ("argoproj.io", "workflowtemplates", ["patch"]),
 }
 DELEGABLE = [name for name, each in declarations().items() if each.webhook is not None]
-INSTALL = ("install", "--kit", "--skip-checks", "--no-wait")
+INSTALL = ("install", IMAGE, "--kit", "--skip-checks", "--no-wait")
 
 
 def tiphys(client, *words, code=0):
@@ -392,7 +393,7 @@ def test_chart_never_leaves_roles_without_the_policy(users, tmp_path):
     def helm(*words):
         return Helm(require("helm"), tmp_path).run(*words, "--namespace=chart", kubeconfig=admin.where.kubeconfig)
 
-    upgrade = ("upgrade", "--install", "tiphys", CHART)
+    upgrade = ("upgrade", "--install", "tiphys", CHART, f"--set=image.repository={images.STEP}")
     for removal in ((*upgrade, "--reset-values"), ("uninstall", "tiphys")):
         assert "once more" in helm(*upgrade, "--set=delegation.enabled=true")
         assert diagnosis(admin) == []

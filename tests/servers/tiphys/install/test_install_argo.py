@@ -15,6 +15,7 @@ from steps.cluster.model.standby_role import ANNOTATION as ROLE_ANNOTATION
 from tests.help import PROJECT
 from tests.help.local.apiserver import needs_kubectl
 from tests.help.tiphys.controller_objects import MERGE, deployment, put
+from tests.help.tiphys.install import IMAGE
 from tests.help.tiphys.local_install import few_workflows as few_workflows  # Imported as a pytest fixture.
 from tests.help.tiphys.local_install import install, run
 from tests.help.tiphys.local_install import kube as kube  # Imported as a pytest fixture.
@@ -148,7 +149,7 @@ def test_instance_id_is_set_on_all_run_sources_and_kept_until_removed(kube, cont
         return [item["text"] for item in findings if item["check"] == check_argo.INSTANCE]
 
     controller({"instanceID": "dba"})
-    assert "install with --instance-id dba" in run("install", "--no-wait", code=1).output
+    assert "install with --instance-id dba" in run("install", IMAGE, "--no-wait", code=1).output
     assert "not a valid label value" in install("--instance-id", "a b", code=1)
     assert ids() == set()
 

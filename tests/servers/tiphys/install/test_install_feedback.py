@@ -115,8 +115,8 @@ def test_probe_is_restricted_and_writes_the_version(tmp_path):
 @pytest.mark.soak
 def test_install_changes_nothing_if_the_image_cannot_be_pulled(team):
     with polling.use_clock(Kubelet(team, {"state": BACK_OFF})):
-        output = tiphys(f"install -n {team.namespace} --kit", code=1)
-    assert "you build the image yourself" in output and "nothing was installed" in output
+        output = tiphys(f"install -n {team.namespace} --kit --step-image registry.example.com/step", code=1)
+    assert "docker push registry.example.com/step:" in output and "nothing was installed" in output
     assert versions(team, ARGO, "WorkflowTemplate") == {} and versions(team, "v1", "Pod") == {}
 
 

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from tests.help.tiphys.install import IMAGE
 from tests.help.tiphys.local_install import few_workflows as few_workflows  # Imported as a pytest fixture.
 from tests.help.tiphys.local_install import install, run
 from tests.help.tiphys.local_install import kube as kube  # Imported as a pytest fixture.
@@ -29,10 +30,9 @@ def installed(kube: Kube) -> set[tuple[str, str]]:
 
 def test_install_change_overlays_and_uninstall_leave_nothing_behind(kube: Kube) -> None:
     # The namespace exists before the install, so Tiphys does not manage or delete it.
-    wanted = {
-        (item["kind"], item["metadata"]["name"]) for item in pack.load(pack.InstallOptions(), "tiphys").objects[1:]
-    }
-    assert f"{len(wanted)} would be created" in run("install", "--dry-run", "--skip-checks").output
+    objects = pack.load(pack.InstallOptions(node_permissions=False), "tiphys").objects
+    wanted = {(item["kind"], item["metadata"]["name"]) for item in objects[1:]}
+    assert f"{len(wanted)} would be created" in install("--dry-run")
     assert kube.find(applyset.parent("tiphys", (), {})) is None
 
     text = install(
@@ -61,14 +61,14 @@ def test_install_change_overlays_and_uninstall_leave_nothing_behind(kube: Kube) 
     shown = run("uninstall", "--dry-run").output
     assert "stays: ConfigMap/mine" in shown and "would be removed: Namespace" not in shown
     kept = run("uninstall", "--yes", "--keep-secrets").output
-    assert "Namespace tiphys was kept" in kept
+    assert "The namespace stays" in kept
     assert kube.cluster.secret("tiphys-webhook")["token"] == token
     install()
     assert kube.cluster.secret("tiphys-webhook")["token"] == token
     live = kube.find(CONTROL)
     assert live is not None
     kube.delete(live)
-    assert "Namespace tiphys was kept, because it existed before the install" in run("uninstall", "--yes").output
+    run("uninstall", "--yes")
     assert installed(kube) == set()
     for kind in ("ClusterRole", "ClusterRoleBinding"):
         resource = kube.resource("rbac.authorization.k8s.io/v1", kind)
@@ -77,12 +77,12 @@ def test_install_change_overlays_and_uninstall_leave_nothing_behind(kube: Kube) 
 
 
 @pytest.mark.usefixtures("small_pack")
-def test_uninstall_waits_until_pods_and_namespace_are_deleted(kube: Kube) -> None:
+def test_uninstall_waits_until_pods_are_deleted_and_keeps_the_namespace(kube: Kube) -> None:
     def named(kind: str, name: str, version: str = "v1", **meta: Any) -> dict[str, Any]:
         return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": "trial", **meta}}
 
     here = Kube(kube.cluster, "trial")
-    run("install", "-n", "trial", "--no-wait", "--skip-checks")
+    install("-n", "trial")
     source = here.find(named("EventSource", "runbooks", "argoproj.io/v1alpha1"))
     assert source is not None
     owner = {key: source[key] for key in ("apiVersion", "kind")} | {
@@ -100,8 +100,8 @@ def test_uninstall_waits_until_pods_and_namespace_are_deleted(kube: Kube) -> Non
     )
     held = {"metadata": {"finalizers": None}}
     here.call("PATCH", here.path_of(pod), held, content_type="application/merge-patch+json")
-    assert "removed   Namespace/trial" in run("uninstall", "-n", "trial", "--yes").output
-    assert here.find({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "trial"}}) is None
+    run("uninstall", "-n", "trial", "--yes")
+    assert "deletionTimestamp" not in here.call("GET", "/api/v1/namespaces/trial")["metadata"]
 
 
 @pytest.mark.usefixtures("small_pack")
@@ -275,7 +275,7 @@ def test_doctor_reports_missing_prerequisites(kube: Kube) -> None:
     controller: dict[str, Any] = {"apiVersion": "apps/v1", "kind": "Deployment", "spec": spec}
     controller["metadata"] = {"name": "workflow-controller"}
     kube.create(controller)
-    refused = run("install", code=1)
+    refused = run("install", IMAGE, code=1)
     assert "none of its pods is ready" in refused.output and "--no-wait" in refused.output
     assert installed(kube) == set()
     kube.delete(controller)
@@ -303,9 +303,9 @@ def test_terminal_shows_objects_only_with_verbose(kube: Kube, monkeypatch: pytes
 
 def test_install_says_when_it_grants_rights_on_nodes(kube: Kube) -> None:
     notice = "grants cluster-wide rights on nodes"
-    assert notice in run("install", "--dry-run", "--skip-checks").output
-    assert notice not in run("install", "--dry-run", "--skip-checks", "--no-node-permissions").output
-    text = install()
+    assert notice in install("--dry-run", "--node-permissions")
+    assert notice not in install("--dry-run")
+    text = install("--node-permissions")
     assert notice in text and notice not in install()
     run(*text.partition("To revoke them: tiphys ")[2].splitlines()[0].split())
     assert not node_permissions.find(kube).exists

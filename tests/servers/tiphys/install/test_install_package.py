@@ -50,7 +50,9 @@ def test_pinned_versions_are_the_documented_ones() -> None:
 
 
 def test_trial_cluster_s3_is_pinned_confined_and_matches_the_instructions(tmp_path: Path) -> None:
-    objects = {item["kind"]: item for item in kustomize.build(pack.folder() / kind.S3)}
+    storage = pack.folder() / kind.S3 / "storage.yaml"
+    assert f"kubectl apply -f {storage}" in kind.commands(Path("kind.yaml"), Path("s3.env"), None)
+    objects = {item["kind"]: item for item in [*kustomize.read(storage), *kustomize.build(storage.parent)]}
     pod = objects["Deployment"]["spec"]["template"]["spec"]
     main, first = pod["containers"][0], pod["initContainers"][0]
     assert main["image"] == first["image"] == f"docker.io/versity/versitygw:v{build.VERSION}", (

@@ -9,6 +9,7 @@ import yaml
 
 from tests.help.tiphys.install import (
     ARGO,
+    IMAGE,
     MERGE,
     RBAC,
     as_namespace_admin,
@@ -58,8 +59,8 @@ def install_with_helm(kube):
 
 def test_namespace_admin_manages_the_kit_without_argo_events(team):
     with as_namespace_admin("orders"):
-        assert "--no-events" in tiphys("install -n orders --no-wait", code=1)
-        output = tiphys(f"install -n orders --kit --no-wait {S3}")
+        assert "--no-events" in tiphys(f"install -n orders {IMAGE} --no-wait", code=1)
+        output = tiphys(f"install -n orders --kit {IMAGE} --no-wait {S3}")
     assert "tiphys templates -n orders" in output and "curl" not in output
     assert versions(team, ARGO, "EventBus", "EventSource", "Sensor") == {} and node_bindings(team) == {}
     assert set(versions(team, "v1", "Secret")) == {"Secret/tiphys-s3"}
@@ -143,7 +144,8 @@ def test_contradictory_options_are_refused(api, monkeypatch, options, message):
 def test_second_namespace_is_independent_of_the_first(team):
     first = team.in_namespace("tiphys")
     install(S3)
-    assert node_bindings(first) == dict(zip(PLAIN, PLAIN, strict=True))
+    install("--node-permissions")
+    assert node_bindings(first) == suffixed("tiphys")
     assert "default" in first.cluster.config_map("artifact-repositories")
 
     def state():
@@ -193,6 +195,14 @@ def test_upgrade_keeps_names_namespace_and_kill_switch(team):
         assert "lack" in findings("-n dba --node-permissions --no-events --skip-image")["rights"]["text"]
 
 
+def test_node_permissions_are_granted_only_on_request_and_then_kept(team):
+    assert "Node permissions:  not granted" in install("-n orders")
+    assert node_bindings(team) == {}
+    install("-n orders --node-permissions")
+    assert "No change" in install("-n orders")
+    assert node_bindings(team) == suffixed("orders")
+
+
 def test_undo_needs_no_repository_until_s3_is_configured(team):
     def undo():
         spec = team.cluster.template("undo-transaction")["spec"]
@@ -236,7 +246,7 @@ def test_bus_stays_while_another_sensor_uses_it(team):
 def test_teams_on_a_shared_bus_are_installed_and_removed_separately(team):
     shared = team.in_namespace("bus")
     team.create(named("v1", "Namespace", "bus"))
-    assert "no EventBus default in namespace bus" in tiphys("install -n orders --events-namespace bus", code=1)
+    assert "no EventBus default in namespace bus" in tiphys(f"install -n orders {IMAGE} --events-namespace bus", code=1)
     shared.create(named(ARGO, "EventBus", "default", spec={"jetstream": {"version": "latest"}}))
 
     def state():

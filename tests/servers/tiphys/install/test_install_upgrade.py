@@ -7,7 +7,7 @@ import yaml
 
 from tests.help import PROJECT
 from tests.help.local.apiserver import ApiServer
-from tests.help.tiphys.install import ARGO, Object, connect, install, named, small_pack, tiphys
+from tests.help.tiphys.install import ARGO, IMAGE, Object, connect, install, named, small_pack, tiphys
 from tiphys.clients.objects import Kube
 from tiphys.doctor import run as doctor
 from tiphys.doctor.findings import ERROR, Finding
@@ -100,7 +100,7 @@ def test_bus_keeps_its_stream_config_unless_it_is_replaced(kube: Kube) -> None:
 
 def test_install_is_refused_if_the_bus_cannot_get_a_volume(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(doctor, "examine", lambda *_: [Finding("storage-class", ERROR, "no default storage class")])
-    assert "set eventBus.persistence.storageClass" in tiphys("install -n team-a", code=1)
+    assert "set eventBus.persistence.storageClass" in tiphys(f"install -n team-a {IMAGE}", code=1)
     assert kube.find(named(ARGO, "EventBus", "default")) is None
     assert not bus.needs_default_class(
         [{"kind": "EventBus", "spec": {"jetstream": {"persistence": {"storageClassName": "a"}}}}]

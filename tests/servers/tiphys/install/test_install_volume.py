@@ -12,7 +12,7 @@ from steps.clients.s3.gateway import NAME
 from tests.help.s3.pieces import GeneratedArchive
 from tests.help.s3.volume import GatewayPod
 from tests.help.tiphys.helm import CHART, helm
-from tests.help.tiphys.install import MERGE, connect, install, named, small_pack, tiphys
+from tests.help.tiphys.install import IMAGE, MERGE, connect, install, named, small_pack, tiphys
 from tiphys.clients.s3 import bucket_of
 from tiphys.doctor import check_s3
 from tiphys.errors import ToolError
@@ -34,7 +34,7 @@ def test_options_and_keys_are_remembered_and_the_claim_is_never_deleted(api, mon
     kube.delete(named("v1", "Secret", "tiphys-s3"))
     install("-n kept")
     assert kube.find(DEPLOYMENT)["spec"]["template"] != template, "new keys need a new pod"
-    assert "was kept" in tiphys("uninstall -n kept --yes") and not kube.find(DEPLOYMENT)
+    assert "The namespace stays" in tiphys("uninstall -n kept --yes") and not kube.find(DEPLOYMENT)
     install("-n kept --kit --backup-volume 1Gi")
     install(f"-n kept --backup-claim {NAME}")
     assert "To enlarge" in install("-n kept --backup-volume 2Gi", code=1)
@@ -64,7 +64,7 @@ def test_bad_options_change_nothing(api, monkeypatch, options, message):
 
 def test_commands_reach_the_gateway_without_a_manual_forward(api, monkeypatch, tmp_path):
     kube = connect(api, monkeypatch, "tiphys")
-    output = tiphys("install --kit --skip-checks --timeout 0 --backup-volume 1Gi", code=1)
+    output = tiphys(f"install {IMAGE} --kit --skip-checks --timeout 0 --backup-volume 1Gi", code=1)
     assert f"Deployment/{NAME}: 0 of 1 pods are ready" in output
     assert "no ready pod" in check_s3.check(kube, None).text
     keys, template = kube.cluster.secret("tiphys-s3"), kube.find(DEPLOYMENT)["spec"]["template"]
@@ -135,7 +135,7 @@ def test_helm_keeps_the_keys_and_the_claim(helm, api, monkeypatch):
     kube, volume = connect(api, monkeypatch, "helm"), {"backupVolume": {"size": "1Gi"}}
 
     def apply(verb, values, ok=True):
-        words = (verb, "tiphys", CHART, "-n", "helm", "--disable-openapi-validation")
+        words = (verb, "tiphys", CHART, helm.image, "-n", "helm", "--disable-openapi-validation")
         return helm.run(*words, values=values, kubeconfig=api.settings.kubeconfig, ok=ok)
 
     assert "not both" in apply("install", {"backupVolume": {"size": "1Gi", "existingClaim": "a"}}, ok=False)

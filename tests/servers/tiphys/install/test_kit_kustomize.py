@@ -75,7 +75,7 @@ def test_node_permissions_without_the_transformer_bind_no_account(tmp_path):
 
 @needs_kubectl
 @pytest.mark.soak
-def test_three_parts_in_one_kustomization_give_the_base_without_its_namespace(tmp_path):
+def test_three_parts_in_one_kustomization_give_the_base(tmp_path):
     folders = ["kit", "events", "node-permissions"]
     objects = build(tmp_path, "team-b", resources=folders, transformers=["node-permissions/names"])
     wanted = [item for part in (parts.KIT, parts.EVENTS, parts.NODES) for item in expected(part, "team-b")]

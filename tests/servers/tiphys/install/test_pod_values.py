@@ -14,7 +14,7 @@ import yaml
 
 from tests.help.local.apiserver import ApiServer
 from tests.help.tiphys.helm import Helm, Object, Objects, by_name, helm, of_kind
-from tests.help.tiphys.install import ARGO, MERGE, connect, install, named, small_pack
+from tests.help.tiphys.install import ARGO, IMAGE, MERGE, connect, install, named, small_pack
 from tiphys.doctor import check_reports, check_step_image
 from tiphys.install import pack, report_encryption
 
@@ -200,7 +200,7 @@ def test_values_are_utf8_in_any_locale(own_api: ApiServer, monkeypatch: pytest.M
     kube = connect(own_api, monkeypatch, "team-a")
     values = tmp_path / "values.yaml"
     values.write_text("podAnnotations: {owner: Zoë}", encoding="utf-8")
-    command = [Path(sys.executable).with_name("tiphys"), "install", "-n", "team-a", "--values", values]
+    command = [Path(sys.executable).with_name("tiphys"), "install", IMAGE, "-n", "team-a", "--values", values]
     ascii_locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
     subprocess.run([*command, "--kit", "--no-wait", "--skip-checks"], env=os.environ | ascii_locale, check=True)
     assert kube.template("backup")["spec"]["podMetadata"]["annotations"]["owner"] == "Zoë"

@@ -101,7 +101,7 @@ async def test_a_step_runs_once_with_its_environment_and_files(platform: Cluster
 
 async def test_step_image_gets_its_environment_and_folders(platform: Cluster, kube: Kube) -> None:
     script = 'echo "$KUBECONFIG $KUBERNETES_NAMESPACE"; echo 17 > "$STEP_OUTPUTS/n"; cd "$STEP_INPUTS"; cd "$TMPDIR"'
-    created = await kube.create("pods", pod("image", script, image="ghcr.io/tiphys/step:0.1.0"))
+    created = await kube.create("pods", pod("image", script, image="registry.invalid/tiphys/step:0.1.0"))
     await wait_pod(kube, "image", phase_is("Succeeded"))
     assert (platform.folder(created) / "root/tmp/outputs/n").read_text() == "17\n"
     assert log_of(platform, created) == f"{platform.home}/kubeconfig tiphys\n"
@@ -133,7 +133,7 @@ async def test_unknown_image_error_lists_the_supported_images(kube: Kube) -> Non
     seen = await wait_pod(
         kube, "image2", lambda pod: main_status(pod)["state"].get("waiting", {}).get("reason") == "ImagePullBackOff"
     )
-    assert "ghcr.io/tiphys/step:" in main_status(seen)["state"]["waiting"]["message"]
+    assert "*/tiphys/step:*" in main_status(seen)["state"]["waiting"]["message"]
 
 
 async def test_missing_program_fails_the_pod(kube: Kube) -> None:

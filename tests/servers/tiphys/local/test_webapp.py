@@ -117,7 +117,7 @@ def service(name: str, address: str, *ports: int) -> dict[str, Any]:
 
 def test_container_environment_can_reference_service_variables() -> None:
     env = [{"name": "DB_HOST", "value": "$(MY_DEMO_SERVICE_HOST):$(MY_DEMO_SERVICE_PORT)"}]
-    container = {"name": "c", "image": "ghcr.io/tiphys/webapp:0.1.0", "args": ["serve"], "env": env}
+    container = {"name": "c", "image": "registry.invalid/tiphys/webapp:0.1.0", "args": ["serve"], "env": env}
     assert names_services(container) and not names_services({"env": [{"name": "A", "value": "b"}]})
     services = service_variables([service("my-demo", "127.9.200.1", 3306, 6446), service("pods", "None", 3306)])
     resolved = resolve(container, POD, {}, services)

@@ -16,7 +16,7 @@ def test_new_objects_and_settings_need_no_change_to_the_generator() -> None:
     variable = {"name": "NEW", "valueFrom": {"configMapKeyRef": {"name": "tiphys-settings", "key": "new-setting"}}}
     template = {"kind": "WorkflowTemplate", "metadata": {"name": "new"}, "spec": {"env": [variable]}}
     role = {"kind": "ClusterRole", "metadata": {"name": "new", "labels": {"tiphys.dev/part": "nodes"}}}
-    documents = files.documents([template, role, {"kind": "Namespace", "metadata": {"name": "tiphys"}}])
+    documents = files.documents([template, role])
     objects = {path: item for path, item in documents.items() if "kind" in item and "/delegation/" not in path}
     assert {path: item["metadata"]["name"] for path, item in objects.items()} == {
         "charts/objects/kit/workflowtemplate-new.yaml": "new",

@@ -18,8 +18,21 @@ from tiphys.install import images, kustomize, pack
 @pytest.mark.parametrize("size", ["single-node", "production"])
 def test_install_objects_match_the_overlay_folder(size: str) -> None:
     objects = pack.load(pack.InstallOptions((size,)), "tiphys").objects
-    assert named(objects) == named(kustomize.build(MANIFESTS / "overlays" / size))
+    assert named(objects[1:]) == named(kustomize.build(MANIFESTS / "overlays" / size))
     assert objects[0]["kind"] == "Namespace"
+
+
+def test_load_balancer_rejects_a_query_string_before_it_forwards() -> None:
+    options = pack.InstallOptions(("ingress-alb",), "tiphys.dba.test", ("10.0.0.0/8",))
+    ingress = named(pack.load(options, "tiphys").objects)["networking.k8s.io", "Ingress", "tiphys-webhook"]
+    rejected, forwarded = ingress["spec"]["rules"][0]["http"]["paths"]
+    assert rejected["backend"]["service"]["port"] == {"name": "use-annotation"}
+    assert (rejected["path"], rejected["pathType"]) == (forwarded["path"], forwarded["pathType"])
+    name, annotations = rejected["backend"]["service"]["name"], ingress["metadata"]["annotations"]
+    action = json.loads(annotations[f"alb.ingress.kubernetes.io/actions.{name}"])
+    (condition,) = json.loads(annotations[f"alb.ingress.kubernetes.io/conditions.{name}"])
+    assert action["fixedResponseConfig"]["statusCode"] == "400"
+    assert condition == {"field": "query-string", "queryStringConfig": {"values": [{"value": "?*"}]}}
 
 
 def test_overlays_can_be_combined() -> None:
@@ -164,14 +177,16 @@ def test_custom_step_image_and_pull_secret_are_applied() -> None:
         pack.InstallOptions(step_image="registry.dba.test:5000/mirror/step", pull_secret="pull"), "tiphys"
     ).objects
     before, after = json.dumps(default), json.dumps(custom)
-    assert before.count("ghcr.io/tiphys/step:") > 20 and "ghcr.io" not in after
+    assert before.count("registry.invalid/tiphys/step:") > 20 and images.STEP not in after
     tag = version("tiphys")
-    assert after.count(f'"registry.dba.test:5000/mirror/step:{tag}"') == before.count(f'"ghcr.io/tiphys/step:{tag}"')
+    assert after.count(f'"registry.dba.test:5000/mirror/step:{tag}"') == before.count(
+        f'"registry.invalid/tiphys/step:{tag}"'
+    )
     accounts = [item for item in custom if item["kind"] == "ServiceAccount"]
     assert accounts and all(item["imagePullSecrets"] == [{"name": "pull"}] for item in accounts)
     assert images.pull_secrets(custom) == {"pull"} and images.pull_secrets(default) == set()
     assert (
-        after.replace("registry.dba.test:5000/mirror/step", "ghcr.io/tiphys/step").replace(
+        after.replace("registry.dba.test:5000/mirror/step", "registry.invalid/tiphys/step").replace(
             ', "imagePullSecrets": [{"name": "pull"}]', ""
         )
         == before
@@ -181,8 +196,11 @@ def test_custom_step_image_and_pull_secret_are_applied() -> None:
 def test_step_image_and_pull_secret_are_saved_for_the_next_install() -> None:
     options = pack.InstallOptions(step_image="registry.dba.test/step", pull_secret="pull")
     assert pack.InstallOptions.recall(options.remembered()) == options
-    for default in (pack.InstallOptions(), pack.InstallOptions(step_image=images.STEP)):
-        assert "step-image" not in default.remembered()
+
+
+def test_backup_volume_runs_the_named_step_image() -> None:
+    options = pack.InstallOptions(step_image="registry.dba.test/step", volume={"size": "1Gi"})
+    assert images.STEP not in json.dumps(pack.load(options, "tiphys").objects)
 
 
 @pytest.mark.parametrize(

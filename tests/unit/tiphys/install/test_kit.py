@@ -154,11 +154,6 @@ def test_only_templates_with_artifacts_get_the_own_repository_and_the_base_has_n
 
 
 @pytest.mark.parametrize("folder", ["base", "overlays/production", "overlays/single-node"])
-def test_released_folders_keep_their_namespace_and_do_not_set_the_kill_switch(folder):
+def test_released_folders_do_not_set_the_kill_switch(folder):
     objects = kustomize.build(MANIFESTS / folder)
-    assert of_kind("Namespace", objects)["tiphys"]["metadata"]["annotations"] == {
-        "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
-        "helm.sh/resource-policy": "keep",
-        "kustomize.toolkit.fluxcd.io/prune": "disabled",
-    }
     assert "drills" not in of_kind("ConfigMap", objects)["tiphys-settings"]["data"]

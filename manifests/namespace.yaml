@@ -1,4 +1,5 @@
-# The namespace also holds the databases, so Argo CD, Flux and Helm must never prune or delete it.
+# `tiphys install` creates this Namespace. It also holds the databases, so no kustomization may list it, and Argo CD,
+# Flux and Helm must never prune or delete it.
 apiVersion: v1
 kind: Namespace
 metadata:
