@@ -36,12 +36,16 @@ def unrehearsed(plan: Plan, reason: str) -> Plan:
 
 
 def rehearsed(kube: Kube, plan: Plan, workflow: str, *, is_accepted: bool) -> Plan:
-    """Return the plan with the findings of a rehearsal, or with a note if none was possible."""
+    """Return the plan with the findings of a rehearsal, or with a refusal if none was possible."""
     try:
         with tempfile.TemporaryDirectory() as folder:
             return _rehearse(kube, plan, workflow, FolderSource(Path(folder)), is_accepted=is_accepted)
     except StepError as error:
-        return unrehearsed(plan, f"the rehearsal on a scratch server failed: {error}")
+        refusal = (
+            f"this upgrade cannot be undone, and its rehearsal on a scratch server failed ({str(error).rstrip('.')}): "
+            "remove that cause, or set rehearse=false to upgrade without one"
+        )
+        return replace(plan, refusals=(*plan.refusals, refusal))
 
 
 def _rehearse(kube: Kube, plan: Plan, workflow: str, dump: FolderSource, *, is_accepted: bool) -> Plan:
