@@ -10,7 +10,8 @@ from typing import Any
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.cluster.model.client import Kube
 from steps.cluster.operations.switching.rules import SwitchRules
-from steps.cluster.state.topology import Member, Topology
+from steps.cluster.state.activity.administrators import administrator_refusals
+from steps.cluster.state.topology import Member, Topology, read_topology
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, Proof, ServerProcess, Target
 from steps.drills.faults.samples import PodSample
@@ -36,6 +37,11 @@ class FaultContext:
     credentials: Credentials
     run: str = ""
     switch_rules: SwitchRules = SwitchRules()
+
+    def administrator_refusals(self) -> list[str]:
+        """Return a refusal if a client could lose writes when the primary's pod is deleted."""
+        topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+        return administrator_refusals(topology, self.credentials)
 
 
 class Fault:

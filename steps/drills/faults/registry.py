@@ -70,6 +70,9 @@ class DeletePod(_GracefulShutdown):
     name = "delete-pod"
     event = "the primary's pod was deleted"
 
+    def cluster_preconditions(self, context: FaultContext, target: Target) -> list[str]:
+        return context.administrator_refusals()
+
     def describe(self, target: Target) -> str:
         return f"delete pod {target.pod} through the API with its own grace period of {target.grace_seconds} s"
 

@@ -18,7 +18,7 @@ from steps.cluster.model.policy.approval import Approval, ApprovalOutputs
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.core.declare import option_field, parameter, step
-from steps.core.errors import StepError
+from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.termination import stop_on_sigterm
 from steps.core.text import wrapped
@@ -137,6 +137,8 @@ def drain_preflight(options: DrainPreflightOptions) -> DrainPreflightOutputs:
     inventory = inspect_node(kube, options.cluster, facts.topology, requested)
     fault = DrainNode(inventory, requested)
     require_safe(facts, fault)
+    if reasons := fault.client_refusals(context):
+        raise Refused.because(reasons)
     require_measuring_node(kube, inventory.node)
     fault.preferred_primary(context, facts.topology)  # Refuses a switchover if only unsound members could take over.
     resource = with_declared(kube, kube.cluster(options.cluster))

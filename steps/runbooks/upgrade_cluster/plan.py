@@ -48,6 +48,11 @@ class Plan:
         """Whether every server, Router and image is already at the target version and nothing is left to do."""
         return not (self.order or self.routers_behind or self.refusals or self.updates_paused)
 
+    @property
+    def needs_election(self) -> bool:
+        """Whether the primary's pod is deleted without a switchover, which MySQL refuses across series."""
+        return self.primary in self.order and len(self.images) > 1 and self.path.back is Back.COPY
+
     def now(self) -> str:
         """Describe the running versions on one line."""
         versions = ", ".join(sorted({str(version) for version in self.versions.values()}))
@@ -69,7 +74,7 @@ class Plan:
         for pod in self.order:
             if len(self.images) == 1:
                 lines.append(outage_notice(pod))
-            elif pod == self.primary and self.path.back is Back.COPY:
+            elif pod == self.primary and self.needs_election:
                 lines.append(
                     f"let the group elect a primary when {pod} stops, because MySQL refuses a switch to a newer member"
                 )

@@ -35,6 +35,7 @@ from steps.cluster.operations.restarts.restart_plan import SPARED, RestartOption
 from steps.cluster.operations.switching import rules as switching
 from steps.cluster.operations.switching.review import SwitchReview, review_switch
 from steps.cluster.operations.switching.rules import SwitchRules
+from steps.cluster.state.activity.administrators import administrator_refusals
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import Advice, Risk, offer_only
 from steps.core.declare import option, option_field, parameter, step
@@ -338,7 +339,11 @@ def _request(kube: Kube, options: CheckUpgradeOptions | UpgradeClusterOptions, *
 
 def _preflight(kube: Kube, resource: Cluster, request: UpgradeRequest, workflow: str) -> tuple[Plan, ClusterSnapshot]:
     backups = None if request.backup_max_age is None else catalog_or_error()
-    return preflight(kube, resource.name, root_credentials(kube, resource), request, backups, workflow)
+    credentials = root_credentials(kube, resource)
+    plan, snapshot = preflight(kube, resource.name, credentials, request, backups, workflow)
+    if plan.needs_election and not plan.path.refused:
+        plan = replace(plan, refusals=(*plan.refusals, *administrator_refusals(snapshot.topology, credentials)))
+    return plan, snapshot
 
 
 def is_resumed(resource: Cluster, workflow: str) -> bool:

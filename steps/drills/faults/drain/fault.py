@@ -101,6 +101,14 @@ class DrainNode(Fault):
             reasons.append(permissions.refusal(inventory.missing_permissions, inventory.namespace or "NAMESPACE"))
         return reasons
 
+    def cluster_preconditions(self, context: FaultContext, target: Target) -> list[str]:
+        return self.client_refusals(context)
+
+    def client_refusals(self, context: FaultContext) -> list[str]:
+        """Return a refusal if the drain could lose the writes of a connected client."""
+        evicts_primary = self._inventory.is_primary and not self.hands_over
+        return context.administrator_refusals() if evicts_primary else []
+
     def _owns(self, note: cordon.Cordon) -> bool:
         """Return whether this drill cordoned the node, according to the node's cordon annotation.
 

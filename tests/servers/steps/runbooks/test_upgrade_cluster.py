@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
+from steps.clients.mysql.connection import session
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.operator.images import pause_updates, tags, updates_paused
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.operations.restarts import down_members
 from steps.core.errors import Refused, StepError
 from steps.orchestration.rollback.step import roll_back_run
+from steps.runbooks.upgrade_cluster import rehearsal
 from steps.runbooks.upgrade_cluster.rollback import NAME, ROLLBACK_FAILED, set_version, try_rollback
 from steps.runbooks.upgrade_cluster.step import CheckUpgradeOutputs, check_upgrade
 from tests.help.cluster.group_kubelet import primary
 from tests.help.local.apiserver import object_of
+from tests.help.mysql.group import ROOT
 from tests.help.mysql.releases import AFTER_NEXT, INSTALLED, NEXT, NEXT_MAJOR, PREVIOUS, PREVIOUS_SERIES
 from tests.help.runbooks.upgrade import RUN, Platform, assert_settled, containers, pod_uids, upgrade
 from tests.help.runbooks.upgrade import platform as platform  # Imported as a pytest fixture.
@@ -181,3 +185,21 @@ def test_upgrade_is_refused_if_another_workflow_holds_the_lock(platform: Platfor
             upgrade(NEXT)
     finally:
         cluster_lock.release(platform.kube, "demo", "another")
+
+
+@pytest.mark.variation
+def test_new_series_is_refused_if_its_rehearsal_cannot_run(platform: Platform, monkeypatch: Any) -> None:
+    monkeypatch.setattr(rehearsal, "scratch_server", Mock(side_effect=Refused("The quota is exhausted.")))
+    values = {"accept": "series,operator", "dry_run": True}
+    with pytest.raises(Refused, match=r"quota is exhausted.*rehearse=false"):
+        check(NEXT_MAJOR, **values)
+    check(NEXT_MAJOR, rehearse=False, **values)
+
+
+@pytest.mark.variation
+def test_only_a_new_series_is_refused_while_root_is_connected(platform: Platform, group: Any) -> None:
+    address = group[int(primary(platform.kube)[-1])].address
+    with session(address, 3306, ROOT) as connection:
+        with pytest.raises(Refused, match=f"session {connection.connection_id} of root@"):
+            upgrade(NEXT_MAJOR, accept="series,operator")
+        assert check(NEXT).goes_on

@@ -1,0 +1,74 @@
+"""Finds the clients that can lose writes if the primary's pod is deleted without a switchover.
+
+MySQL Shell briefly turns `super_read_only` off on a member that it has removed. `read_only` does not bind an
+administrator, whose writes then become errant transactions.
+"""
+
+from __future__ import annotations
+
+from steps.clients.mysql.connection import Connection, Credentials, query
+from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
+from steps.cluster.state.activity.model import NAMED_SESSIONS, printable
+from steps.cluster.state.activity.read import activity_session
+from steps.cluster.state.operator.accounts import ARCHIVER, is_internal
+from steps.cluster.state.topology import Topology
+from steps.core.polling import poll
+from steps.core.text import join_names
+
+WATCH_SECONDS = 2
+"""Some applications connect anew for each request, so a single reading could miss them."""
+
+# If a mandatory role has such a privilege, every account has it.
+_ADMINISTRATORS = """
+WITH RECURSIVE exempt (user, host) AS (
+  SELECT user, host FROM mysql.user WHERE super_priv = 'Y'
+  UNION SELECT user, host FROM mysql.global_grants WHERE priv = 'CONNECTION_ADMIN'
+  UNION SELECT to_user, to_host FROM mysql.role_edges JOIN exempt ON from_user = user AND from_host = host
+)
+SELECT CAST(user AS CHAR) FROM mysql.user WHERE (user, host) IN (SELECT user, host FROM exempt) OR EXISTS (
+  SELECT 1 FROM information_schema.applicable_roles JOIN exempt e
+  ON CAST(role_name AS BINARY) = CAST(e.user AS BINARY) WHERE is_mandatory = 'YES'
+)
+"""
+_CLIENTS = """
+SELECT processlist_id, processlist_user, processlist_host, processlist_db IS NOT NULL FROM performance_schema.threads
+WHERE connection_type IS NOT NULL AND processlist_id <> CONNECTION_ID() AND processlist_command NOT LIKE 'Binlog Dump%'
+"""
+
+
+def administrator_refusals(topology: Topology, credentials: Credentials) -> list[str]:
+    """Return a refusal if a client is connected to the primary as an administrator.
+
+    A short session without a default schema, such as that of a health check, does not count.
+
+    Raises:
+        StepError: The primary's sessions cannot be read.
+    """
+    if topology.primary is None:
+        return []
+    with activity_session(topology.primary, credentials) as connection:
+        administrators = {user for (user,) in query(connection, _ADMINISTRATORS)}
+        users = {user for user in administrators if user != ARCHIVER and not is_internal(user)}
+        readings = [_sessions_of(connection, users) for _ in poll(WATCH_SECONDS, interval=0.1)]
+    lasting = readings[0].keys() & readings[-1].keys()
+    with_schema = {session for reading in readings for session, has_schema in reading.items() if has_schema}
+    if not (sessions := sorted(lasting | with_schema)):
+        return []
+    return [
+        f"writes of an administrator can be lost when the pod {topology.primary.pod} is deleted, and it has "
+        f"{join_names(sessions, NAMED_SESSIONS)}: disconnect those clients, or give them an account without SUPER and "
+        "CONNECTION_ADMIN, such as one from create-database"
+    ]
+
+
+def _sessions_of(connection: Connection, users: set[str]) -> dict[str, bool]:
+    """Describe each session of `users` that is not a step's, and return whether it has a default schema."""
+    before = {row[0] for row in query(connection, _CLIENTS) if row[1] in users}
+    # Only a session that outlasts this query is certain to be in its result if it is a step's.
+    of_others = before - {row[0] for row in query(connection, OWN_SESSIONS_SQL)} if before else set()
+    rows = query(connection, _CLIENTS) if of_others else []
+    return {
+        printable(f"session {number} of {user}@{host}"): bool(has_schema)
+        for number, user, host, has_schema in rows
+        if number in of_others
+    }
