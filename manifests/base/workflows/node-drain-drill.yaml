@@ -140,7 +140,7 @@ spec:
         description: 'Switchover: seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.'
         value: "20"
       - name: accept
-        description: 'Switchover: losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        description: 'Switchover: losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more. uncompared: promote a member that could not be compared with the primary.'
         value: ''
       - name: max-app-downtime-seconds
         description: 'Verdict: application downtime budget. The drill fails if the application at app-url is unavailable for longer than this many seconds, or is still unavailable at the end. If empty, the application does not affect the verdict.'

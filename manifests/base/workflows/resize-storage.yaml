@@ -46,7 +46,7 @@ spec:
         description: Seconds that a transaction or table lock on the old primary gets before its session is ended. The other clients keep working meanwhile.
         value: "20"
       - name: accept
-        description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        description: 'Losses to accept if the primary is switched, separated by commas. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more. uncompared: promote a member that could not be compared with the primary.'
         value: ''
       - name: max-pause-seconds
         description: Seconds for which a switch may block all clients while it waits for open transactions. Those are then rolled back, even if they have not had transaction-seconds. If empty, transaction-seconds is the limit.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import reduce
 from typing import TypeVar
 
@@ -36,6 +36,7 @@ class MemberComparison:
         skipped: For each member that was not compared, a message with the reason.
         evidence_tables: Tables of test rows that a drill kept because the rows differed between members.
         shifted: Pods that have logged one transaction under two consecutive GTIDs, unlike another member.
+        failures: Those of `skipped` that are ONLINE but could not be read. Purged binary logs are not a failure.
     """
 
     compared: Sequence[str] = ()
@@ -44,6 +45,7 @@ class MemberComparison:
     skipped: Sequence[str] = ()
     evidence_tables: Sequence[str] = ()
     shifted: Sequence[str] = ()
+    failures: Sequence[str] = ()
 
     def summary(self) -> str:
         """Return the result as a clause for use in a message."""
@@ -72,7 +74,8 @@ def compare_members(topology: Topology, credentials: Credentials) -> MemberCompa
     if topology.expected == 1 and len(topology.members) <= 1:
         return MemberComparison()
     online = topology.online_with_address
-    skipped = {
+    errors: dict[str, str] = {}
+    absent = {
         pod: "it is not an ONLINE member"
         for pod in {*topology.views, *topology.unreachable} - {member.pod for member in online}
     }
@@ -82,14 +85,15 @@ def compare_members(topology: Topology, credentials: Credentials) -> MemberCompa
             executed, group = query(connection, "SELECT @@global.gtid_executed, @@group_replication_group_name")[0]
             return _State(GtidSet.parse(executed), str(group).lower(), ledger_table.evidence(connection))
 
-    states = _on_each(online, read_state, skipped)
+    states = _on_each(online, read_state, errors)
     commits: dict[str, dict[Gtid, Commit]] = {pod: {} for pod in states}
     if len(states) > 1:
         common = reduce(GtidSet.__and__, (state.executed for state in states.values()))
         readable = [member for member in online if member.pod in states]
-        commits = _on_each(readable, lambda member: read_recent_commits(member.address, credentials, common), skipped)
+        commits = _on_each(readable, lambda member: read_recent_commits(member.address, credentials, common), errors)
     group = next((state.group for state in states.values()), "")
-    result = compare(commits, {pod: state.evidence for pod, state in states.items()}, skipped, group)
+    result = compare(commits, {pod: state.evidence for pod, state in states.items()}, absent | errors, group)
+    result = replace(result, failures=[f"{pod} ({error})" for pod, error in sorted(errors.items())])
     if result.differences:
         log("members-diverged", cluster=topology.cluster, differences=result.differences)
     elif result.skipped:

@@ -52,7 +52,7 @@ def _sound_secondaries(context: FaultContext, topology: Topology) -> list[Member
     secondaries = {member.pod: member for member in topology.secondaries}
     if not secondaries:
         raise Refused.because(["there is no ONLINE secondary that could become primary"])
-    unsound = unsound_members(topology, context.credentials)
+    unsound = unsound_members(topology, context.credentials, context.switch_rules.accepted)
     if reasons := switch_refusals(context.kube.namespace, context.cluster, secondaries, unsound):
         raise Refused.because(reasons)
     weights = election_weights(topology, context.credentials)

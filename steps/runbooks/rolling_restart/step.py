@@ -118,7 +118,12 @@ class _RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutput
         original = identities(pending, restart_options.method)
         restart_options = replace(restart_options, original_identities=original)
         refusals = restart_refusals(
-            options.namespace, self.snapshot, self.credentials, pending, allow_outage=options.allow_outage
+            options.namespace,
+            self.snapshot,
+            self.credentials,
+            pending,
+            allow_outage=options.allow_outage,
+            accepted=self.switch_rules().accepted,
         )
         return Plan(
             found=replace(found, restart_options=restart_options),

@@ -214,7 +214,12 @@ class _SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
         if plan.restarts:
             options, static = self.options, ", ".join(sorted(plan.static))
             reasons = restart_refusals(
-                options.namespace, self.snapshot, self.credentials, plan.restarts, allow_outage=options.allow_outage
+                options.namespace,
+                self.snapshot,
+                self.credentials,
+                plan.restarts,
+                allow_outage=options.allow_outage,
+                accepted=self.switch_rules().accepted,
             )
             reasons = [f"a restart is needed for {static}, and {reason}" for reason in reasons]
         if any(setting.name == TRANSACTION_LIMIT for setting in self.requested or ()):

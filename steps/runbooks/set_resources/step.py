@@ -138,7 +138,8 @@ class _SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fo
             reasons = reasons_not_to_restart(self.snapshot, allow_outage=True)
             if reasons or self.lock_refusals():
                 return Plan(refusals=reasons)  # The survey needs every server. The frame reports the lock.
-            planned = survey(self.kube, self.snapshot, self.credentials, request, self.restart_options)
+            accepted = self.switch_rules().accepted
+            planned = survey(self.kube, self.snapshot, self.credentials, request, self.restart_options, accepted)
         else:
             suspended = unfinished_rollback(self.kube, self.resource, self.workflow)
         change, reasons = planned.change, planned.refusals

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 
 from steps.clients.kube.pods import name_of
@@ -55,7 +56,12 @@ def read_servers(snapshot: ClusterSnapshot, credentials: Credentials) -> list[Se
 
 
 def survey(
-    kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials, request: Request, options: RestartOptions
+    kube: Kube,
+    snapshot: ClusterSnapshot,
+    credentials: Credentials,
+    request: Request,
+    options: RestartOptions,
+    accepted: Collection[str] = (),
 ) -> Survey:
     """Plan the change for a cluster whose members are all ONLINE."""
     cluster, topology = snapshot.cluster.name, snapshot.topology
@@ -83,7 +89,9 @@ def survey(
         )
     if change.restarts:
         pods = [server.pod for server in servers]
-        refusals += restart_refusals(kube.namespace, snapshot, credentials, pods, allow_outage=options.allow_outage)
+        refusals += restart_refusals(
+            kube.namespace, snapshot, credentials, pods, allow_outage=options.allow_outage, accepted=accepted
+        )
         refusals += quota_refusals(read_quotas(kube), len(servers), running, change.resources or {})
     if change.pool and change.pool != request.pool:
         warnings.append(f"the buffer pool is rounded up to {format_amount('memory', change.pool)}, in whole chunks.")

@@ -70,7 +70,7 @@ class SwitchPrimaryOptions(shared.RunOptions):
         default=None,
         help="Losses to accept, separated by commas. divergence: promote the member named in to although its "
         "transactions differ from the primary's. Clients then no longer see the rows that it lacks. "
-        f"{switching.LOSSES_HELP}",
+        f"{switching.SWITCH_HELP}",
     )
     off_node: str | None = option_field(
         type=NODE_NAME,
@@ -140,7 +140,7 @@ class _SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, 
         if not options.to and topology.primary.pod not in (old_primary, *on_node):
             target = topology.primary.pod  # The interrupted attempt may have promoted an alternative.
         contenders = [member.pod for member in topology.secondaries if target in (None, member.pod)]
-        unsound = unsound_members(topology, self.credentials) if contenders else {}
+        unsound = unsound_members(topology, self.credentials, self.switch_rules().accepted) if contenders else {}
         if not accepted and (refusals := switch_refusals(options.namespace, self.cluster, contenders, unsound)):
             return Plan(found=found, refusals=refusals)
 

@@ -14,14 +14,20 @@ from steps.core.advice import Advice, Risk
 
 
 def restart_refusals(
-    namespace: str, snapshot: ClusterSnapshot, credentials: Credentials, pods: Collection[str], *, allow_outage: bool
+    namespace: str,
+    snapshot: ClusterSnapshot,
+    credentials: Credentials,
+    pods: Collection[str],
+    *,
+    allow_outage: bool,
+    accepted: Collection[str] = (),
 ) -> list[str]:
     """Return the reasons to refuse a run that would restart `pods`."""
     topology = snapshot.topology
     reasons = reasons_not_to_restart(snapshot, allow_outage=allow_outage)
     reasons += snapshot.cluster_set.switch_refusals(topology.cluster)
     if topology.is_whole and topology.primary and topology.primary.pod in pods:
-        reasons += handover_refusals(namespace, topology, credentials)
+        reasons += handover_refusals(namespace, topology, credentials, accepted)
     return reasons
 
 

@@ -32,7 +32,7 @@ from steps.cluster.operations.restarts.restart_plan import (
 from steps.cluster.operations.restarts.set_primary import move_primary
 from steps.cluster.operations.restarts.soundness import switch_refusals, unsound_members
 from steps.cluster.operations.switching.candidates import ranked_pods, unready_members
-from steps.cluster.operations.switching.rules import DEFAULT_TRANSACTION_SECONDS, SwitchRules
+from steps.cluster.operations.switching.rules import DEFAULT_TRANSACTION_SECONDS, UNCOMPARED, SwitchRules
 from steps.cluster.state.topology import Topology
 from steps.cluster.state.waiting import OPERATOR_SECONDS, ClusterSnapshot, WaitTimedOut, read_cluster, wait_until
 from steps.core.errors import Refused, StepError, TimedOut, VerdictAborted
@@ -167,7 +167,7 @@ class _RollingRestart:
                 continue
             if number == 0 and primary.pod in remaining:
                 # A rejoin ends a shift but not its damage, and on a busy cluster the evidence is soon too old to find.
-                self._unsound |= unsound_members(snapshot.topology, self._credentials)
+                self._unsound |= unsound_members(snapshot.topology, self._credentials, [UNCOMPARED])
             number += 1
             weights = election_weights(snapshot.topology, self._credentials)
             server = remaining[restart_order(remaining, snapshot.topology, weights)[0]]
@@ -266,7 +266,7 @@ class _RollingRestart:
         """Switch the primary to the best sound candidate among the members that were already restarted."""
         assert topology.primary is not None
         old_primary = topology.primary.pod
-        self._unsound |= unsound_members(topology, self._credentials)
+        self._unsound |= unsound_members(topology, self._credentials, rules.accepted)
         restarted = {member.pod: member for member in topology.secondaries if member.pod not in remaining}
         if reasons := switch_refusals(self._kube.namespace, self._cluster, restarted, self._unsound):
             raise Refused(f"Stopped before the restart of the primary {old_primary}: {'; '.join(reasons)}.")

@@ -1,6 +1,7 @@
 """Finds the members that must not be chosen as the primary, because their transactions differ from the group's.
 
-A member is unsound only if there is evidence of a difference. One that lags or cannot be read is not.
+A member is unsound if it differs, or if it responds but its comparison fails. One that lags or has purged its binary
+logs is not.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from steps.clients.mysql.connection import Credentials, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import ANSWER_SECONDS, held_gtids
 from steps.cluster.model.client import Kube
+from steps.cluster.operations.switching.rules import UNCOMPARED
 from steps.cluster.state.divergence import compare_members
 from steps.cluster.state.facts.read_facts import beyond_primary
 from steps.cluster.state.join_guard import LAST_CERTIFIED_SQL
@@ -27,11 +29,12 @@ DIVERGENCE = "divergence"
 """The value of `accept` that allows an unsound member to become the primary, if the user names that member."""
 
 
-def unsound_members(topology: Topology, credentials: Credentials) -> dict[str, str]:
+def unsound_members(topology: Topology, credentials: Credentials, accepted: Collection[str] = ()) -> dict[str, str]:
     """Return why each unsound ONLINE member is unsound, by pod name.
 
     A member is compared with the primary, whose data the clients see. In multi-primary mode, it is unsound if it
     differs from most of the other members. Members are compared in pairs, so that a lagging one hides no difference.
+    If `accepted` has `UNCOMPARED`, only a difference counts.
     """
     online = topology.online_with_address
     references = [topology.primary] if topology.primary else online
@@ -40,7 +43,9 @@ def unsound_members(topology: Topology, credentials: Credentials) -> dict[str, s
         if member.pod in topology.different_rows:
             return "has rows that differ from the primary's, as compare-members found"
         others = [other for other in references if other.id != member.id]
-        differences = [found for other in others if (found := _difference(topology, member, other, credentials))]
+        needs_proof = UNCOMPARED not in accepted and member.pod in topology.views
+        results = [_difference(topology, member, other, credentials, needs_proof=needs_proof) for other in others]
+        differences = list(filter(None, results))
         return differences[0] if 2 * len(differences) > len(others) else ""
 
     with ThreadPoolExecutor() as pool:
@@ -51,7 +56,8 @@ def warn_of_unsound_members(kube: Kube, cluster: str) -> None:
     """Check the members after a join. A difference does not fail the run, because a rollback would not remove it."""
     try:
         credentials = find_login(kube, kube.cluster(cluster)).credentials
-        for pod, why in unsound_members(read_topology(kube, cluster, credentials=credentials), credentials).items():
+        topology = read_topology(kube, cluster, credentials=credentials)
+        for pod, why in unsound_members(topology, credentials, [UNCOMPARED]).items():
             log("warning-given", message=f"{pod} {why}.")
             advice.offer(advice.check_cluster(cluster, f"{pod} has diverged."))
     except StepError as error:
@@ -72,7 +78,7 @@ def promotion_refusals(
     first = min(candidates)
     promote = f"Promote {first} only if you have verified its data. Clients lose the rows that it lacks."
     advice.offer(
-        advice.check_cluster(str(parameters["cluster"]), f"{first} has diverged and needs a repair."),
+        advice.check_cluster(str(parameters["cluster"]), f"Find out whether {first} needs a repair."),
         submit(runbook, promote, advice.Risk.DATA_LOSS, **parameters, **{pod_parameter: first}),
     )
     return [
@@ -88,22 +94,33 @@ def switch_refusals(namespace: str, cluster: str, candidates: Collection[str], u
     return promotion_refusals(candidates, unsound, "switch-primary", "to", **parameters)
 
 
-def handover_refusals(namespace: str, topology: Topology, credentials: Credentials) -> list[str]:
+def handover_refusals(
+    namespace: str, topology: Topology, credentials: Credentials, accepted: Collection[str]
+) -> list[str]:
     """Return a refusal if the primary cannot be restarted, because all secondaries are unsound."""
     secondaries = [member.pod for member in topology.secondaries]
-    unsound = unsound_members(topology, credentials) if secondaries else {}
+    unsound = unsound_members(topology, credentials, accepted) if secondaries else {}
     return switch_refusals(namespace, topology.cluster, secondaries, unsound)
 
 
-def _difference(topology: Topology, member: Member, reference: Member, credentials: Credentials) -> str:
+def _difference(
+    topology: Topology, member: Member, reference: Member, credentials: Credentials, *, needs_proof: bool
+) -> str:
+    failures = []
     # Check the GTID sets first. If a shifted member is ahead and a client writes, only the binary logs show the shift.
     try:
         if extra := _extra_gtids(member, reference, credentials):
             return f"has diverged from {reference.pod}, which lacks its transactions {str(extra)[:300]}"
     except StepError as error:
-        log("members-not-compared", cluster=topology.cluster, why=[f"{member.pod} ({error})"])
-    differences = compare_members(Topology(topology.cluster, 2, (reference, member)), credentials).differences
-    return f"has diverged from {reference.pod}, as {'; '.join(differences)}" if differences else ""
+        failures.append(f"{member.pod} ({error})")
+        log("members-not-compared", cluster=topology.cluster, why=failures)
+    comparison = compare_members(Topology(topology.cluster, 2, (reference, member)), credentials)
+    if comparison.differences:
+        return f"has diverged from {reference.pod}, as {'; '.join(comparison.differences)}"
+    failures += comparison.failures
+    if failures and needs_proof:
+        return f"could not be compared with {reference.pod}, which needs accept={UNCOMPARED}: {failures[0]}"
+    return ""
 
 
 def _extra_gtids(member: Member, reference: Member, credentials: Credentials) -> GtidSet:

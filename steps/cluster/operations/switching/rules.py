@@ -16,6 +16,8 @@ from steps.core.errors import BadParameters
 RUNNING_DDL = "running-ddl"
 LONG_ROLLBACK = "long-rollback"
 SESSION_LOSSES = (RUNNING_DDL, LONG_ROLLBACK)
+UNCOMPARED = "uncompared"
+SWITCH_LOSSES = (*SESSION_LOSSES, UNCOMPARED)
 """The names that every runbook with a switch takes in `accept`."""
 OPEN_TRANSACTIONS = "open-transactions"
 """The name with which set-topology leaves ordinary transactions to MySQL."""
@@ -37,6 +39,7 @@ LOSSES_HELP = (
     f"{RUNNING_DDL}: abort DDL that outlasts transaction-seconds. {LONG_ROLLBACK}: also end a transaction that has "
     f"changed {LONG_ROLLBACK_ROWS:,} rows or more."
 )
+SWITCH_HELP = f"{LOSSES_HELP} {UNCOMPARED}: promote a member that could not be compared with the primary."
 transaction_seconds = option(
     "--transaction-seconds", type=click.IntRange(1, 3600), default=DEFAULT_TRANSACTION_SECONDS, help=_SECONDS_HELP
 )
@@ -57,7 +60,7 @@ accept = option(
     "--accept",
     type=finding_names(RUNNING_DDL),
     default=None,
-    help=f"Losses to accept if the primary is switched, separated by commas. {LOSSES_HELP}",
+    help=f"Losses to accept if the primary is switched, separated by commas. {SWITCH_HELP}",
 )
 
 
@@ -109,7 +112,7 @@ class SwitchRules:
     @classmethod
     def parse(cls, seconds: int | None, accept: str | None, other_names: Collection[str] = ()) -> SwitchRules:
         """Return the rules for a run's parameters. Raise BadParameters if `accept` has an unknown name."""
-        accepted = accepted_findings(accept, [*other_names, *SESSION_LOSSES])
+        accepted = accepted_findings(accept, [*other_names, *SWITCH_LOSSES])
         return cls(transaction_seconds=seconds, accepted=tuple(accepted))
 
     @classmethod

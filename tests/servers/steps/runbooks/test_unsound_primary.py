@@ -13,10 +13,11 @@ from steps.cluster.operations.group_mode.switch import to_single
 from steps.cluster.operations.restarts import restart
 from steps.cluster.operations.restarts.restart_plan import SPARED, RestartOptions
 from steps.cluster.operations.restarts.soundness import warn_of_unsound_members
+from steps.cluster.state import divergence
 from steps.cluster.state.facts import read_facts
 from steps.cluster.state.topology import DIFFERENT_ROWS, read_topology
 from steps.core import advice
-from steps.core.errors import BadParameters, Refused, StepError
+from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import Switchover
 from steps.runbooks.rolling_restart.step import rolling_restart
@@ -357,3 +358,21 @@ def test_scale_cluster_refuses_if_all_remaining_members_differ_from_the_primary(
     with pytest.raises(Refused, match="demo-0 has diverged.*demo-1 has diverged"):
         scale_to_two()
     assert run_advice().new_primary == "demo-0"
+
+
+def test_member_whose_comparison_fails_is_promoted_only_on_request(kube, group, monkeypatch):
+    real, unreadable = divergence.read_recent_commits, {group[1].address}
+
+    def read(address, *arguments):
+        if address in unreadable:
+            raise Temporary("no answer")
+        return real(address, *arguments)
+
+    monkeypatch.setattr(divergence, "read_recent_commits", read)
+    assert switch(dry_run=True).new_primary == "demo-2"
+    unreadable.add(group[0].address)
+    for planned in (lambda: switch(dry_run=True), lambda: drill_choice(kube), lambda: restart_choice(kube)):
+        with pytest.raises(Refused, match=r"accept=uncompared: demo-. \(no answer\)"):
+            planned()
+    assert switch(dry_run=True, accept="uncompared").new_primary == "demo-1"
+    advice.take_offered()

@@ -56,7 +56,7 @@ spec:
           - "false"
         value: "false"
       - name: accept
-        description: 'Losses to accept, separated by commas. divergence: promote the member named in to although its transactions differ from the primary''s. Clients then no longer see the rows that it lacks. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more.'
+        description: 'Losses to accept, separated by commas. divergence: promote the member named in to although its transactions differ from the primary''s. Clients then no longer see the rows that it lacks. running-ddl: abort DDL that outlasts transaction-seconds. long-rollback: also end a transaction that has changed 100,000 rows or more. uncompared: promote a member that could not be compared with the primary.'
         value: ''
       - name: off-node
         description: Node that is about to be drained. The primary moves to another node if it is on this one. Otherwise the run succeeds without a change.
