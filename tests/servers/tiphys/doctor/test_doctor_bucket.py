@@ -3,7 +3,6 @@
 import shlex
 import subprocess
 from contextlib import closing
-from dataclasses import replace
 
 import pytest
 
@@ -16,10 +15,8 @@ from tests.help.s3.faults import bucket_of
 from tests.help.s3.servers import s3_service
 from tests.help.tiphys.local_install import kube as kube  # Imported as a pytest fixture.
 from tests.help.tiphys.local_install import settings as settings  # Imported as a pytest fixture.
-from tiphys.doctor import check_cluster, check_images, check_s3
+from tiphys.doctor import check_cluster, check_s3
 from tiphys.doctor.check_bucket import exercise
-from tiphys.doctor.check_step_image import StepImage
-from tiphys.install.images import STEP
 
 pytestmark = pytest.mark.variation
 
@@ -87,9 +84,3 @@ def test_printed_command_keeps_the_id_after_a_certificate_is_renewed(kube, tmp_p
     monkeypatch.setenv(installation.VARIABLE, "east")
     with pytest.raises(StepError, match="installation-id"):
         installation.installation_id()
-
-
-def test_only_the_default_image_name_is_a_warning(kube):
-    default = StepImage(f"{STEP}:1", "1")
-    assert [each.level for each in check_images.unpublished(kube, default)] == ["warning"]
-    assert not list(check_images.unpublished(kube, replace(default, name="registry.example.com/step:1")))

@@ -29,7 +29,7 @@ def test_built_package_includes_the_manifests(tmp_path: Path) -> None:
         str(lib),
     ]
     subprocess.run(command, cwd=PROJECT, check=True, capture_output=True)
-    script = "from tiphys.install import pack; print(len(pack.load(pack.Choice(), 'x').objects), pack.folder())"
+    script = "from tiphys.install import pack; print(len(pack.load(pack.InstallOptions(), 'x').objects), pack.folder())"
     output = subprocess.run([sys.executable, "-c", script], cwd=lib, capture_output=True, text=True, check=True).stdout
     count, folder = output.split()
     assert Path(folder) == lib / "tiphys" / "manifests"
