@@ -70,7 +70,6 @@
     auto-repair: The same switch for [automatic repairs](advice.md#automatic-repairs).
     max-concurrent-runs: The number of [slots](safety.md#locks) for work across all clusters.
     max-concurrent-dry-runs: The number of slots for dry runs.
-    mysql-tls-verify: "`on` [verifies the certificates](tls.md) of MySQL servers and Routers."
     require-encryption: "`on` [refuses unencrypted data](backups.md#require-encryption). An invalid value counts as `on`."
     clone-networks: >-
       Further addresses or networks, separated by commas, that may clone a backup during a
@@ -250,7 +249,6 @@
     S3_TIMEOUT_SECONDS: The setting `s3-timeout-seconds`.
     S3_PREFIX: The setting `s3-prefix`.
     TIPHYS_INSTALLATION_ID: The setting `installation-id`.
-    TIPHYS_MYSQL_TLS_VERIFY: The setting `mysql-tls-verify`.
     TIPHYS_REQUIRE_ENCRYPTION: The setting `require-encryption`.
     TIPHYS_BACKUP_KEY_PASSED: Set for a step that receives the backup keys, even if there are none.
     TIPHYS_COMMON_LABELS: The value `commonLabels` as JSON.

@@ -14,6 +14,7 @@ resources:
   - notify-state.yaml
   - probe.yaml
   - roles-calls.yaml
+  - roles-certificates.yaml
   - roles-checks.yaml
   - roles-compare-members.yaml
   - roles-create-database.yaml

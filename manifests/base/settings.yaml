@@ -16,7 +16,6 @@ data:
   max-concurrent-runs: "4"
   # Dry runs are counted separately, so that they do not wait for other runs.
   max-concurrent-dry-runs: "100"
-  # Add mysql-tls-verify: "on" to verify MySQL's certificates against each cluster's own CA (docs/platforms.md#tls).
   # For notifications (docs/notifications.md), add argo-ui-url: "https://argo.example.com" to get links, and
   # notify-successes: "on" or a list of templates to report successful runs too.
   # S3 options for backups and reports (docs/s3.md). The endpoint and keys are in the Secret tiphys-s3.

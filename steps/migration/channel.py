@@ -106,11 +106,10 @@ class Channel:
                     remaining -= 1
         raise Refused(f"The position of {move.cluster} cannot be proved, because {why}.", None, [move.start_over()])
 
-    def create(self, source: SourceServer, ca_file: str) -> None:
+    def create(self, source: SourceServer, ca_file: str, *, checks_name: bool) -> None:
         """Replace the channel with one that starts at the proved position."""
         connection, login = self.connection, source.credentials
         with source.session() as other:
-            has_tls = bool(query(other, "SHOW SESSION STATUS LIKE 'Ssl_cipher'")[0][1])
             filters = _filters(Schemas.of(self.move), other)
         with exclusive(connection):
             remove_channel(connection, CHANNEL)
@@ -124,9 +123,9 @@ class Channel:
                 "SOURCE_LOG_POS": move.offset,
                 "SOURCE_CONNECT_RETRY": 5,
                 "SOURCE_RETRY_COUNT": 0,  # Unlimited.
-                "SOURCE_SSL": int(has_tls),
-                "GET_SOURCE_PUBLIC_KEY": int(not has_tls),
-                **({"SOURCE_SSL_CA": ca_file, "SOURCE_SSL_VERIFY_SERVER_CERT": 1} if ca_file else {}),
+                "SOURCE_SSL": 1,
+                "SOURCE_SSL_CA": ca_file,
+                "SOURCE_SSL_VERIFY_SERVER_CERT": int(checks_name),
                 **({} if move.has_gtids else {"ASSIGN_GTIDS_TO_ANONYMOUS_TRANSACTIONS": move.id}),
             }
             assignments = ", ".join(f"{name} = %s" for name in options)

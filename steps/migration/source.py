@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import ssl
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -18,13 +17,13 @@ from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.kube.bodies import decode_secret
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.error_numbers import cause_number
-from steps.clients.mysql.tls import SETTING, Trust, is_required, verifying_context
 from steps.cluster.model.client import Kube
 from steps.cluster.model.move_record import Move
 from steps.cluster.operations.dead_sessions import end_on_server
 from steps.cluster.state.move_channel import Position
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log
+from steps.migration.source_trust import ChannelTrust, SourceAuthority, SourceFingerprint, source_trust
 
 COUNTER = re.compile(r"^(\).*?) AUTO_INCREMENT=(\d+)", re.MULTILINE)
 DDL_ATTEMPTS = 5
@@ -75,22 +74,22 @@ class SourceServer:
     def read(cls, kube: Kube, secret: str, server: str = "") -> SourceServer:
         stored = kube.find("secrets", secret) or {}
         values = decode_secret(stored)
-        host, port, user, authority = (values.get(key, "").strip() for key in ("host", "port", "user", "ca.crt"))
+        host, port, user = (values.get(key, "").strip() for key in ("host", "port", "user"))
         port = port or str(SERVER_PORT)
         if not (host and user and values.get("password") and port.isdecimal() and 0 < int(port) < 65536):
             found = f"has the keys {', '.join(sorted(values))}" if values else "does not exist or is empty"
             raise BadParameters(f"Secret {secret} {found}. It needs host, port (a number), user and password.")
-        trust = Trust("", secret, authority.encode("ascii", "ignore").decode(), "", host) if authority else None
-        try:
-            if trust:
-                verifying_context(trust.authority)
-        except (ssl.SSLError, ValueError) as error:
-            raise BadParameters(f"ca.crt in Secret {secret} is invalid. Store the source's CA as PEM.") from error
-        if is_required() and not trust:
-            raise Refused.because([f"{SETTING} is on: add the source's CA to Secret {secret} as ca.crt"])
+        trust = source_trust(kube.namespace, secret, values)
         password = values["password"].rstrip("\r\n")
         credentials = Credentials(user, password, trust, cluster_uid=stored["metadata"]["uid"])
         return cls(secret, host, int(port), credentials, server)
+
+    def channel_trust(self) -> ChannelTrust:
+        """Return what the cluster's primary must require of the source. Raise Refused if it could not verify it."""
+        trust = self.credentials.trust
+        assert isinstance(trust, SourceAuthority | SourceFingerprint)
+        with self.session():  # This converts the driver's errors.
+            return trust.for_channel(self.host, self.port)
 
     def end_dead_sessions(self, kube: Kube) -> None:
         """End the sessions that dead steps have opened with the same Secret. They can hold the move's lock."""

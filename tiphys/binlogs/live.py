@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from typing import cast
 
 import click
 
@@ -11,11 +10,10 @@ from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
-from steps.cluster.model.client import Kube
-from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.resource import Cluster as InnoDBCluster
 from steps.core.polling import poll
 from tiphys.clients.cluster import Cluster
+from tiphys.clients.mysql_login import root_login
 from tiphys.errors import NotFound
 
 CATCH_UP_SECONDS = 30
@@ -29,11 +27,7 @@ def show_create_table(connection: Connection, name: Name) -> tuple[str, GtidSet]
 
 
 class LiveServer:
-    """A server or Router of a cluster, which is accessed with the cluster's root account.
-
-    The address is never guessed. From the user's machine, a Service's IP address can belong to an unrelated host,
-    which would then receive the password.
-    """
+    """A server or Router of a cluster, which is accessed with the cluster's root account."""
 
     def __init__(self, api: Cluster, cluster: str, address: str) -> None:
         match = re.fullmatch(r"(?:\[([\da-fA-F:]+)\]|([\w.-]+))(?::(\d{1,5}))?", address)
@@ -47,7 +41,7 @@ class LiveServer:
         clusters = {item["metadata"]["name"]: item for item in self._api.list("innodbclusters")}
         if self._cluster not in clusters:
             raise NotFound(f"the InnoDBCluster {self._cluster} no longer exists, so its password is unknown")
-        credentials = root_credentials(cast(Kube, self._api), InnoDBCluster(clusters[self._cluster]))
+        credentials = root_login(self._api, InnoDBCluster(clusters[self._cluster]))
         with session(self._host, self._port, credentials, what="the live server") as connection:
             return show_create_table(connection, name)
 

@@ -8,6 +8,7 @@ from datetime import datetime
 from functools import cached_property
 from typing import TypeVar
 
+from steps.clients.kube.port_forward import LOOPBACK, forward
 from steps.clients.mysql.binlog.events import BinlogReader, Transaction
 from steps.clients.mysql.binlog.files import start_of_file
 from steps.clients.mysql.binlog.scanner import Scanner
@@ -22,8 +23,7 @@ from steps.core.errors import StepError
 from steps.core.timestamps import EPOCH, from_microseconds
 from tiphys.binlogs.screening import Passed
 from tiphys.clients.cluster import Cluster
-from tiphys.clients.mysql_login import root_login
-from tiphys.clients.port_forward import LOOPBACK, forward
+from tiphys.clients.mysql_login import forwarded_root_login
 from tiphys.errors import Forbidden, ToolError
 
 CATCH_UP_SECONDS = 2
@@ -104,7 +104,7 @@ class Member:
 
 def online_members(api: Cluster, resource: InnoDBCluster) -> list[Member]:
     """Return the ONLINE members that respond. Raise ToolError if there are none, or if a permission is missing."""
-    credentials, members, problems = root_login(api, resource), [], []
+    credentials, members, problems = forwarded_root_login(api, resource), [], []
     for pod in api.list("pods", f"{CLUSTER_LABEL}={resource.name},component=mysqld,{NO_REPLICA}"):
         try:
             members.append(Member(api, pod["metadata"]["name"], credentials))

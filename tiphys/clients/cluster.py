@@ -14,12 +14,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from steps.clients.kube.api import KubeApi, Object
+from steps.clients.kube import port_forward
+from steps.clients.kube.api import Object
 from steps.clients.kube.bodies import decode_secret, parse_status, without_empty
 from steps.clients.kube.connection import READ_SECONDS, NoAnswer, read_body
 from steps.clients.kube.kubeconfig import Kubeconfig, kubeconfig_files
 from steps.clients.kube.metadata import Meta
-from steps.cluster.model.client import RESOURCES
+from steps.cluster.model.client import RESOURCES, Kube
 from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.cluster.model.people import SUBMITTED_BY
 from steps.core.documents import lookup
@@ -142,9 +143,9 @@ class Cluster:
     def host(self) -> str:
         return self._connection.host
 
-    def step_client(self) -> KubeApi:
+    def step_client(self) -> Kube:
         """Return a client with the same connection, for code that is shared with the steps. It raises `StepError`."""
-        return KubeApi(self._connection, self.namespace)
+        return Kube(self._connection, self.namespace)
 
     def workflow(self, name: str) -> Object:
         """Return a Workflow. If it does not exist, the NotFound error lists the newest runs."""
@@ -236,12 +237,12 @@ class Cluster:
             yield rest.decode(errors="replace")
 
     def open_port_forward(self, pod: str, port: int) -> Any:
-        """Return a WebSocket to a port of a pod. See `tiphys.clients.port_forward`."""
+        """Return a WebSocket to a port of a pod. See `steps.clients.kube.port_forward`."""
         from websocket import WebSocketBadStatusException, WebSocketException
 
         path = path_to("pods", self.namespace, f"{safe(pod, 'pod')}/portforward")
         try:
-            return self._connection.open_websocket(f"{self.host}{path}?ports={port}", "v4.channel.k8s.io")
+            return self._connection.open_websocket(f"{self.host}{path}?ports={port}", port_forward.PROTOCOL)
         except WebSocketBadStatusException as error:
             if error.status_code == 403:
                 raise Forbidden(

@@ -2,31 +2,27 @@
 
 from __future__ import annotations
 
-import os
-from typing import cast
+from dataclasses import replace
 
-from steps.clients.mysql import tls
 from steps.clients.mysql.connection import Credentials
-from steps.clients.s3.settings import CONFIG_MAP
-from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.cluster.model.tls import ClusterTrust
 from steps.core.errors import StepError
 from tiphys.clients.cluster import Cluster
-from tiphys.errors import NotFound, ToolError
+from tiphys.errors import ToolError
 
 
 def root_login(api: Cluster, resource: InnoDBCluster) -> Credentials:
-    """Return the root account. As in a step, it requires a verified certificate if `mysql-tls-verify` is on."""
+    """Return the root account. As in a step, it logs in only to the cluster's own servers and Routers."""
     try:
-        setting = api.config_map(CONFIG_MAP).get(tls.SETTING, "")
-    except NotFound:
-        setting = ""
-    own = os.environ.get(tls.VARIABLE, "")
-    try:
-        os.environ[tls.VARIABLE] = own if tls.is_required() else setting
-        return root_credentials(cast(Kube, api), resource)
+        return root_credentials(api.step_client(), resource)
     except StepError as error:
         raise ToolError(str(error)) from error
-    finally:
-        os.environ[tls.VARIABLE] = own
+
+
+def forwarded_root_login(api: Cluster, resource: InnoDBCluster) -> Credentials:
+    """Return the root account for servers that the caller reaches through its own port forwards."""
+    root = root_login(api, resource)
+    assert isinstance(root.trust, ClusterTrust)
+    return replace(root, trust=root.trust.through_port_forward())

@@ -13,13 +13,13 @@ from dataclasses import replace
 from typing import Any
 
 from steps.clients.kube.pods import is_ready, name_of
+from steps.clients.kube.port_forward import LOOPBACK, forward
 from steps.clients.s3 import gateway
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import translate_errors
 from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings, check_key_names
 from steps.core.errors import BadParameters, StepError
 from tiphys.clients.cluster import Cluster
-from tiphys.clients.port_forward import LOOPBACK, forward
 from tiphys.clients.secret_names import secret_name
 from tiphys.errors import Forbidden, NotFound, ToolError
 

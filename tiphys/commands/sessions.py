@@ -14,6 +14,7 @@ from typing import Any
 import click
 
 from steps.clients.kube.pods import name_of
+from steps.clients.kube.port_forward import LOOPBACK, forward
 from steps.clients.mysql.connection import SERVER_PORT, Credentials
 from steps.cluster.health.finding import CRITICAL, Finding, advice_of
 from steps.cluster.health.stalls.cures import Cures
@@ -29,8 +30,7 @@ from steps.core.terminal import standard_streams, unescaped
 from steps.core.text import wrapped
 from steps.core.threads import map_in_threads
 from tiphys.clients.cluster import Cluster, safe
-from tiphys.clients.mysql_login import root_login
-from tiphys.clients.port_forward import LOOPBACK, forward
+from tiphys.clients.mysql_login import forwarded_root_login
 from tiphys.commands import completion
 from tiphys.commands.runs import cluster_options
 from tiphys.errors import Forbidden, NotFound, ToolError
@@ -60,7 +60,7 @@ def sessions(cluster: Cluster, name: str, watch: bool, as_json: bool, show_value
     except NotFound as error:
         message = f"Namespace {cluster.namespace} has no cluster {name!r:.70}. `tiphys clusters -A` lists all."
         raise NotFound(message) from error
-    credentials = replace(root_login(cluster, resource), waits_if_full=True)
+    credentials = replace(forwarded_root_login(cluster, resource), waits_if_full=True)
     cures = Cures(name, cluster.namespace)
 
     def show() -> list[MemberActivity]:

@@ -9,8 +9,8 @@ from http.client import HTTPConnection, HTTPException
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
+from steps.clients.kube.port_forward import LOOPBACK, forward
 from tiphys.clients.objects import Kube
-from tiphys.clients.port_forward import LOOPBACK, forward
 from tiphys.doctor.findings import WARNING, Finding
 from tiphys.errors import Forbidden, NotFound, ToolError
 from tiphys.runs.undelivered import dead_letters

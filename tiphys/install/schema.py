@@ -15,7 +15,6 @@ SETTINGS = "tiphys-settings"
 KILL_SWITCH = "drills"
 OPTIONAL_SETTINGS = (
     "s3-prefix",
-    "mysql-tls-verify",
     "clone-networks",
     "require-encryption",
     "report-retention-days",

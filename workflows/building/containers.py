@@ -29,7 +29,6 @@ from hera.workflows.models import Parameter as ParameterModel
 from steps.backups import encryption
 from steps.backups.physical.seeding import access
 from steps.clients.kube import installation
-from steps.clients.mysql.tls import SETTING, VARIABLE
 from steps.clients.s3 import settings as s3_settings
 from steps.core import own_pod, template_version
 from steps.core.declare import INPUTS, StepCommand
@@ -141,7 +140,6 @@ def container(
     environment = [
         EnvVar(name="TIPHYS_WORKFLOW", value="{{workflow.name}}"),
         EnvVar(name=template_version.VARIABLE, value=_VERSION),
-        _variable(VARIABLE, s3_settings.CONFIG_MAP, SETTING),
         *(_metadata_variable(variable, field) for field, variable in own_pod.VARIABLES.items()),
     ]
     if s3:

@@ -111,12 +111,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -250,12 +244,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -508,12 +496,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -702,12 +684,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -793,12 +769,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -881,12 +851,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:

@@ -130,12 +130,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -288,12 +282,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -394,12 +382,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -597,12 +579,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -688,12 +664,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:

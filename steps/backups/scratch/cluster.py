@@ -59,7 +59,6 @@ from steps.cluster.model.spec.innodbcluster import (
 from steps.cluster.model.spec.merge import merge_specs
 from steps.cluster.model.spec.profiles import Profiles
 from steps.cluster.model.spec.quota import fit_quota
-from steps.cluster.model.spec.scratch_tls import add_certificates
 from steps.cluster.model.spec.source import SourceSpec
 from steps.cluster.model.spec.taken_names import require_free_names
 from steps.cluster.operations.creation.old_volumes import MOST_SERVERS
@@ -257,7 +256,6 @@ def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[
     if (entry := journal.find(kube, workflow)) is None or entry.lock.operation == NAME:
         journal.add(kube, name, ClusterLock(workflow, NAME, now()))
     secret = root_secret(name, new_password())
-    add_certificates(resource, secret, kube.namespace)
     secret["metadata"]["labels"][LABEL] = workflow
     add_common_labels(resource, secret)
     if owner:

@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import Any, Self
 from urllib.parse import urlencode
 
+from steps.clients.kube import port_forward
 from steps.clients.kube.bodies import access_review, decode_secret, delete_options, eviction, without_empty
-from steps.clients.kube.connection import Connection, NoAnswer, is_eviction, read_body
+from steps.clients.kube.connection import CONNECT_SECONDS, Connection, NoAnswer, is_eviction, read_body
 from steps.clients.kube.errors import NotFound, Unreachable, error_for_status
 from steps.clients.kube.kubeconfig import Kubeconfig
 from steps.core import fence, polling
@@ -75,6 +76,11 @@ class KubeApi:
     def __init__(self, connection: Connection, namespace: str) -> None:
         self._connection = connection
         self.namespace = namespace
+
+    @property
+    def host(self) -> str:
+        """The URL of the API server."""
+        return self._connection.host
 
     def close(self) -> None:
         """Close the connections. They are also closed when the process exits."""
@@ -267,6 +273,19 @@ class KubeApi:
         finally:
             stream.close()
             stream.sock.shutdown()  # close() leaves the socket open if the peer closed it first.
+
+    def open_port_forward(self, pod: str, port: int) -> Any:
+        """Return a WebSocket to a port of a pod. See :mod:`steps.clients.kube.port_forward`."""
+        from websocket import WebSocketBadStatusException, WebSocketException
+
+        url = f"{self.host}{self.path('pods', pod, 'portforward')}?ports={port}"
+        action = f"get and create pods/portforward for pod {pod} in namespace {self.namespace}"
+        try:
+            return self._connection.open_websocket(url, port_forward.PROTOCOL, CONNECT_SECONDS)
+        except WebSocketBadStatusException as error:
+            raise error_for_status(error.status_code, error.resp_body, action) from error
+        except (WebSocketException, OSError) as error:
+            raise Unreachable(f"Cannot forward a port to pod {pod} through {self.host}: {error}") from error
 
     def log(self, pod: str, container: str, *, lines: int, previous: bool = False, limit_bytes: int = 0) -> str:
         """Return the last lines of a container's log. If `previous` is true, read the log from before its last restart.

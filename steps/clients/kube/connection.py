@@ -122,19 +122,23 @@ class Connection:
             response.drain_conn()
             polling.sleep(pause)
 
-    def open_websocket(self, url: str, protocol: str) -> Any:
-        """Open a WebSocket. The official client's function for this would drop the impersonation headers."""
+    def open_websocket(self, url: str, protocol: str, seconds: float | None = None) -> Any:
+        """Open a WebSocket. The official client's function for this would drop the impersonation headers.
+
+        Args:
+            seconds: Timeout for the connection and for each read and write, or None for no timeout.
+        """
         from websocket import WebSocketBadStatusException
 
         api = self._api
         try:
-            return self._open_websocket(url, protocol)
+            return self._open_websocket(url, protocol, seconds)
         except WebSocketBadStatusException as error:
             if error.status_code != HTTPStatus.UNAUTHORIZED or not self._renewed(api):
                 raise
-        return self._open_websocket(url, protocol)
+        return self._open_websocket(url, protocol, seconds)
 
-    def _open_websocket(self, url: str, protocol: str) -> Any:
+    def _open_websocket(self, url: str, protocol: str, seconds: float | None) -> Any:
         import certifi
         from kubernetes.stream import ws_client
         from websocket import create_connection
@@ -155,7 +159,7 @@ class Connection:
             proxy |= {"http_proxy_host": address.hostname, "http_proxy_port": address.port}
             proxy |= {"http_proxy_auth": self._proxy.login}
         lines = [f"{name}: {value}" for name, value in headers]
-        return create_connection(client.get_websocket_url(url), header=lines, sslopt=tls, **proxy)
+        return create_connection(client.get_websocket_url(url), seconds, header=lines, sslopt=tls, **proxy)
 
     def _send_when_connected(self, send: Callable[[], Any], method: str) -> Any:
         from urllib3.exceptions import ConnectTimeoutError

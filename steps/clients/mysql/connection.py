@@ -5,14 +5,24 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from steps.clients.mysql.error_numbers import LOGIN_DENIED
 from steps.clients.mysql.reserved import wait_for_reserved
-from steps.clients.mysql.tls import NOT_VERIFIED, SETTING, Trust, is_required
+from steps.clients.mysql.tls import (
+    NOT_VERIFIED,
+    NOT_YET_VERIFIED,
+    REJECTIONS,
+    AnyCertificate,
+    NoCertificate,
+    Peer,
+    Trust,
+    UnknownCertificate,
+    UnverifiedPeer,
+)
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.own_pod import own_pod
 
@@ -58,6 +68,7 @@ _DISK_FULL = frozenset({1021, 1114, 3675})
 _EVENTUAL = "SET SESSION group_replication_consistency = 'EVENTUAL'"
 
 _ROUTER_PORTS = (ROUTER_RW_PORT, ROUTER_RO_PORT)
+_CERTIFICATE_SECONDS = 5.0
 
 _DENIED = frozenset({1044, LOGIN_DENIED, 1142, 1227, 1698, 3118})
 _DENIED_DURING_SWITCH = "A Router also denies a correct password while a switch of the primary is in progress."
@@ -74,39 +85,32 @@ def connect(
     database: str | None = None,
     timeout: float = 5.0,
     read_timeout: float | None = 30.0,
-    tls: bool = True,
     local_infile: bool = False,
 ) -> Connection:
     """Open a connection in autocommit mode with the pure-Python mysql.connector driver.
 
-    If the credentials have a `trust`, TLS is required and the certificate is verified. Otherwise TLS is used if the
-    server offers it, with any certificate.
+    It uses TLS, and logs in only if the credentials' `trust` accepts the peer.
 
     Args:
         database: Default schema.
         timeout: Total seconds allowed for the TCP connection, the TLS handshake and the login.
         read_timeout: Seconds to wait for each packet, or None to wait indefinitely.
-        tls: If False, TLS is never used, so credentials with a `trust` cannot connect.
         local_infile: Allow ``LOAD DATA LOCAL``.
 
     Raises:
         mysql.connector.Error: The connection failed. Use `session` to get a `StepError` instead.
-        Refused: mysql-tls-verify is on, and the credentials have no `trust`.
+        Refused: The credentials have no `trust`.
     """
     from steps.clients.mysql import driver
 
-    if credentials.trust is None and is_required():
-        raise Refused(
-            f"{SETTING} is on, but the step has no CA with which to verify {host}:{port}. Derive its credentials "
-            "from those that root_credentials returns."
-        )
+    trust = credentials.trust or AnyCertificate()
     timeouts: dict[str, Any] = {}
     if read_timeout is not None:
         timeouts = {"read_timeout": max(1, round(read_timeout)), "write_timeout": max(1, round(read_timeout))}
     is_router = port in _ROUTER_PORTS
-    attempt = partial(
+    open_connection = partial(
         driver.Connection,
-        trust=credentials.trust,
+        trust=trust,
         is_router=is_router,
         host=host,
         port=port,
@@ -115,13 +119,12 @@ def connect(
         database=database or "",
         autocommit=True,
         connection_timeout=max(1, round(timeout)),
-        ssl_disabled=not tls,
         allow_local_infile=local_infile,
         charset="utf8mb4",
         conn_attrs=_attributes(credentials),
         **timeouts,
     )
-    attempt = partial(_log_in, attempt, credentials)
+    attempt = partial(trust.connect, host, port, partial(_log_in, open_connection, credentials))
     connection = wait_for_reserved(attempt) if credentials.waits_if_full and not is_router else attempt()
     if credentials.eventual:
         try:
@@ -141,6 +144,15 @@ def _log_in(attempt: Callable[..., Connection], credentials: Credentials) -> Con
         if error.errno == LOGIN_DENIED and credentials.renew and (password := credentials.renew(credentials)):
             return attempt(password=password)
         raise
+
+
+def read_certificate(host: str, port: int) -> Peer:
+    """Return the certificate at an address, without a login. Raise mysql.connector.Error if there is none."""
+    try:
+        connect(host, port, Credentials("", "", NoCertificate()), timeout=_CERTIFICATE_SECONDS)
+    except UnknownCertificate as unknown:
+        return unknown.peer
+    raise AssertionError("NoCertificate has accepted a peer")
 
 
 def _attributes(credentials: Credentials) -> dict[str, str]:
@@ -184,13 +196,17 @@ def session(host: str, port: int, credentials: Credentials, *, what: str = "", *
 
 
 def require_verified_router(address: str, credentials: Credentials) -> None:
-    """Raise `Refused` if the Router's certificate cannot be verified.
+    """Raise an error if the Router's certificate cannot be verified.
 
     Without this check, a drill's test clients would report a rejected certificate only as failed writes.
     """
-    if credentials.trust is not None:
-        with suppress(Temporary), session(address, ROUTER_RW_PORT, credentials, what="the Router"):
+    try:
+        with session(address, ROUTER_RW_PORT, credentials, what="the Router"):
             pass
+    except UnverifiedPeer:
+        raise
+    except Temporary:
+        pass
 
 
 def close(connection: Connection) -> None:
@@ -206,7 +222,7 @@ def close(connection: Connection) -> None:
 def refuses_statement(error: Any) -> bool:
     """Return whether an error is specific to the failed statement, so that other statements may still succeed."""
     errno = int(getattr(error, "errno", 0) or 0)
-    return errno > 0 and errno not in _UNAVAILABLE | _DISK_FULL | _DENIED | {NOT_VERIFIED}
+    return errno > 0 and errno not in _UNAVAILABLE | _DISK_FULL | _DENIED | set(REJECTIONS)
 
 
 def translate_error(error: Any, server: str, user: str) -> StepError:
@@ -217,6 +233,8 @@ def translate_error(error: Any, server: str, user: str) -> StepError:
         return Temporary(f"MySQL at {server} is currently unavailable: {message}")
     if errno == NOT_VERIFIED:
         return Refused(f"Did not log in to MySQL at {server}: {error.msg}")
+    if errno == NOT_YET_VERIFIED:
+        return UnverifiedPeer(f"Did not log in to MySQL at {server}: {error.msg}")
     if errno in _DISK_FULL:
         return StepError(
             f"The disk of MySQL at {server} is full: {message}. Free up space or enlarge the volume, then run the "
@@ -279,8 +297,8 @@ class Credentials:
     """A MySQL user name and password. The password is omitted from the repr.
 
     Attributes:
-        trust: Requirements for a server's certificate, which are checked before the login. None if `mysql-tls-verify`
-            is off. Derive credentials for other accounts with `dataclasses.replace`, which preserves this field.
+        trust: The rule by which a peer is verified before the login. Without one, every connection is refused. Derive
+            credentials for other accounts with `dataclasses.replace`, which preserves this field.
         eventual: Whether sessions use the consistency level EVENTUAL. At other levels, statements wait on a new primary
             that has a backlog, or fail on a member without a quorum.
         waits_if_full: Whether to wait briefly for the connection that a full server reserves for administrators.

@@ -1,4 +1,4 @@
-"""A subclass of the pure-Python driver's connection that shares one TLS context across the process.
+"""A pure-Python connection that verifies its peer, and shares TLS contexts across the process.
 
 mysql.connector creates a context for every connection and loads the system certificates into it twice. That blocks all
 other threads for 70 ms, although the system certificates are never used. The delay would distort a drill's measurements
@@ -7,7 +7,6 @@ when all its clients reconnect after a failover.
 
 from __future__ import annotations
 
-import functools
 import socket
 import ssl
 import sys
@@ -22,14 +21,11 @@ from mysql.connector.connection import MySQLConnection
 from mysql.connector.constants import ClientFlag, ServerCmd
 from mysql.connector.errors import get_exception
 from mysql.connector.network import MySQLTCPSocket, NetworkBrokerPlain
-from mysql.connector.plugins import caching_sha2_password, get_auth_plugin
 from mysql.connector.types import MySQLScriptPartition
 
-from steps.clients.mysql.password_exchange import CachingSha2Plugin
-from steps.clients.mysql.tls import NOT_VERIFIED, SETTING, Trust, host_names, verifying_context
+from steps.clients.mysql.tls import Peer, Trust, rejection
 from steps.core import fence
 from steps.core.activity import working
-from steps.core.log import log
 
 _TLS_RECORD_BYTES = 16 * 1024
 
@@ -44,17 +40,6 @@ def _unsplit_statement(sql_code: bytes, map_results: bool = False) -> Generator[
 
 
 cursor.split_multi_statement = _unsplit_statement  # type: ignore[attr-defined]
-caching_sha2_password.MySQLCachingSHA2PasswordAuthPlugin = CachingSha2Plugin  # type: ignore[misc]
-get_auth_plugin.cache_clear()  # The process may already have connected with the original plugin.
-
-
-@functools.cache
-def tls_context() -> ssl.SSLContext:
-    """Return the shared TLS context, which encrypts but does not verify the server's certificate."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
-    return context
 
 
 class _RecordReader(NetworkBrokerPlain):
@@ -83,8 +68,11 @@ class _RecordReader(NetworkBrokerPlain):
 
 
 class _Socket(MySQLTCPSocket):
-    def __init__(self, **address: Any) -> None:
+    """A socket that verifies the peer after the TLS handshake, which precedes the login."""
+
+    def __init__(self, trust: Trust, is_router: bool, **address: Any) -> None:
         super().__init__(**address)
+        self._trust, self._is_router = trust, is_router
         self._netbroker = self.records = _RecordReader()
 
     def recv(self, read_timeout: int | None = None) -> bytearray:
@@ -94,67 +82,28 @@ class _Socket(MySQLTCPSocket):
         return super().recv(read_timeout)
 
     def build_ssl_context(self, *_: Any, **__: Any) -> ssl.SSLContext:
-        """Return the process-wide TLS context instead of creating one for each connection."""
-        return tls_context()
-
-    def shutdown(self) -> None:
-        """Always close the socket. The driver leaves it open if the peer has reset the connection."""
-        super().shutdown()
-        self.close_connection()
-
-
-class _VerifyingSocket(_Socket):
-    """A socket that verifies the certificate during the TLS handshake, which precedes the login."""
-
-    def __init__(self, trust: Trust, is_router: bool, **address: Any) -> None:
-        super().__init__(**address)
-        self._trust, self._is_router = trust, is_router
-
-    def build_ssl_context(self, *_: Any, **__: Any) -> ssl.SSLContext:
-        return verifying_context(self._trust.authority, bool(self._trust.host))
+        """Return a shared TLS context instead of creating one for each connection."""
+        return self._trust.context(self._is_router)
 
     def switch_to_ssl(self, ssl_context: Any, host: str) -> None:
-        trust = self._trust
         try:
             super().switch_to_ssl(ssl_context, host)
         except InterfaceError as error:
             # The driver reports a rejected certificate as a lost connection. Raise a non-retryable error instead.
             if not isinstance(cause := error.__cause__, ssl.SSLCertVerificationError):
                 raise
-            raise self.rejection(
-                f"has a certificate that cannot be verified with the CA in Secret {trust.secret} "
-                f"({cause.verify_message})"
-            ) from error
+            raise self.rejection(f"has a certificate that cannot be verified ({cause.verify_message})") from error
         assert isinstance(self.sock, ssl.SSLSocket)
-        certificate = self.sock.getpeercert() or {}
-        # Skip the host name check for Routers, because the operator allows any name in their certificates.
-        if not self._is_router and not trust.host and not trust.names_a_server(certificate):
-            raise self.rejection(
-                f"has a certificate for {', '.join(host_names(certificate)) or 'no host name'}, not for "
-                f"*.{trust.service.replace('{domain}', 'DOMAIN')}"
-            )
+        self._trust.check(Peer.of(self.sock, self.address, self._is_router))
 
-    def rejection(self, problem: str) -> InterfaceError:
-        """Log and return the error for a server or Router whose identity cannot be verified."""
-        peer, field = ("Router", "router.tlsSecretName") if self._is_router else ("server", "tlsSecretName")
-        message = (
-            f"{SETTING} is on, and the {peer} at {self.address} {problem}. Check the certificate in the Secret that "
-            f"spec.{field} of {self._trust.cluster} names."
-        )
-        if self._trust.host:
-            message = f"The server {problem}. Check host and ca.crt in Secret {self._trust.secret}."
-        _log_once(message)
-        return InterfaceError(message, errno=NOT_VERIFIED)
+    def rejection(self, problem: str) -> Exception:
+        peer = "Router" if self._is_router else "server"
+        return rejection(f"The {peer} at {self.address} {problem}. {self._trust.advice}")
 
-
-@functools.cache
-def _log_once(message: str) -> None:
-    """Log a rejected certificate, once per message.
-
-    Without this log line the cause would be hidden, because polling loops and test clients treat the rejection as an
-    ordinary connection failure and retry.
-    """
-    log("certificate-rejected", message=message)
+    def shutdown(self) -> None:
+        """Always close the socket. The driver leaves it open if the peer has reset the connection."""
+        super().shutdown()
+        self.close_connection()
 
 
 def _keep_alive(sock: socket.socket) -> None:
@@ -190,8 +139,7 @@ class Connection(MySQLConnection):
     """A mysql.connector connection over TCP.
 
     Args:
-        trust: Requirements for the server's certificate. None accepts any certificate and unencrypted connections.
-        is_router: Whether the peer is a Router. The host name in a Router's certificate is not checked.
+        trust: The rule by which the peer is verified. A peer without TLS is always rejected.
 
     Attributes:
         local_data: Data that the next ``LOAD DATA LOCAL`` sends, regardless of the file name in the statement. A
@@ -201,7 +149,7 @@ class Connection(MySQLConnection):
     local_data: Readable | None = None
     _last_request = fence.NEW_CONNECTION
 
-    def __init__(self, *, trust: Trust | None = None, is_router: bool = False, **options: Any) -> None:
+    def __init__(self, *, trust: Trust, is_router: bool = False, **options: Any) -> None:
         self._trust, self._is_router = trust, is_router
         try:
             super().__init__(**options)
@@ -224,19 +172,14 @@ class Connection(MySQLConnection):
         self._conn_attrs["_source_host"] = socket.gethostname()
 
     def _do_handshake(self) -> None:
-        """Read the server's greeting, and refuse to continue without TLS if the certificate must be verified.
-
-        The driver itself would fall back to plain text.
-        """
-        assert self._socket is not None and self._socket.sock is not None
+        """Read the server's greeting, and reject it if it offers no TLS. The driver would fall back to plain text."""
+        assert isinstance(self._socket, _Socket) and self._socket.sock is not None
         # Without this, the end of a statement that spans several TLS records waits 40 ms for an acknowledgement.
         self._socket.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         _keep_alive(self._socket.sock)
         super()._do_handshake()
-        if isinstance(self._socket, _VerifyingSocket) and (
-            self._ssl_disabled or not self._client_flags & ClientFlag.SSL
-        ):
-            raise self._socket.rejection("would be reached without TLS")
+        if self._ssl_disabled or not self._client_flags & ClientFlag.SSL:
+            raise self._socket.rejection("offers no TLS")
 
     def _send_cmd(self, command: int, *arguments: Any, **options: Any) -> Any:
         """Send a command unless the step has been replaced, and wait for the start of the response."""
@@ -334,6 +277,6 @@ class Connection(MySQLConnection):
 
     def _get_connection(self) -> MySQLTCPSocket:
         address: dict[str, Any] = {"host": self.server_host, "port": self.server_port, "force_ipv6": self._force_ipv6}
-        connection = _VerifyingSocket(self._trust, self._is_router, **address) if self._trust else _Socket(**address)
+        connection = _Socket(self._trust, self._is_router, **address)
         connection.set_connection_timeout(self._connection_timeout)
         return connection

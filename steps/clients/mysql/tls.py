@@ -1,75 +1,159 @@
-"""Verification of server certificates, which the setting `mysql-tls-verify` turns on."""
+"""The rules by which a server or Router proves its identity. They apply after the TLS handshake, before the login."""
 
 from __future__ import annotations
 
 import functools
-import os
-import re
+import hashlib
 import ssl
-from collections.abc import Mapping
-from dataclasses import dataclass, field
-from typing import Any
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass
+from typing import Any, TypeVar
 
-from steps.core.errors import BadParameters
+from steps.core.errors import Temporary
+from steps.core.log import log
 
-SETTING, VARIABLE = "mysql-tls-verify", "TIPHYS_MYSQL_TLS_VERIFY"
-"""The setting for certificate verification: its key in the ConfigMap tiphys-settings, and its environment variable."""
+T = TypeVar("T")
 
 NOT_VERIFIED = 2026
-"""The client error CR_SSL_CONNECTION_ERROR, which is raised if a certificate cannot be verified."""
+"""The client error CR_SSL_CONNECTION_ERROR. The peer was rejected, and will be again until someone acts."""
+NOT_YET_VERIFIED = 2999
+"""A client error that MySQL does not use. The peer was rejected for a reason that may pass, such as a replaced pod."""
+REJECTIONS = (NOT_VERIFIED, NOT_YET_VERIFIED)
 
 
-def is_required() -> bool:
-    """Return whether certificates must be verified. Raise BadParameters if the setting is neither on nor off."""
-    value = os.environ.get(VARIABLE, "").strip()
-    if value.lower() in ("on", "true", "yes", "1"):
-        return True
-    if value.lower() in ("", "off", "false", "no", "0"):
-        return False
-    raise BadParameters(f'{SETTING} in the ConfigMap tiphys-settings is {value[:60]!r}. Set it to "on" or "off".')
+class UnverifiedPeer(Temporary):
+    """A program responds at the address, but its identity is not established. The server may well be running."""
 
 
 @dataclass(frozen=True)
-class Trust:
-    """The requirements for the certificates of one cluster.
+class Peer:
+    """The other end of a TLS connection. It has proved that it has the private key of `chain[0]`.
 
     Attributes:
-        secret: Name of the Secret that contains the CA.
-        authority: The CA certificates in PEM format.
-        service: DNS name of the servers' headless Service. "{domain}" stands for the Kubernetes cluster's domain.
-        host: For a server that is not part of a cluster, the name or address that its certificate must have.
+        chain: The certificates that it sent, in DER format. Its own is the first.
+        names: The host names in its certificate, if a CA has verified that.
     """
 
-    cluster: str
-    secret: str
-    authority: str = field(repr=False)
-    service: str
-    host: str = ""
+    address: str
+    is_router: bool
+    chain: tuple[bytes, ...]
+    names: tuple[str, ...]
 
-    def names_a_server(self, certificate: Mapping[str, Any]) -> bool:
-        """Return whether a certificate is valid for the DNS name of any of the cluster's server pods.
+    @classmethod
+    def of(cls, sock: ssl.SSLSocket, address: str, is_router: bool) -> Peer:
+        verified: Any = sock.getpeercert() or {}
+        names = [value for kind, value in verified.get("subjectAltName", ()) if kind == "DNS"]
+        common_names = [value for part in verified.get("subject", ()) for key, value in part if key == "commonName"]
+        # Python 3.13 is the first to have a public method for the chain.
+        sent = sock._sslobj.get_unverified_chain() or []  # type: ignore[attr-defined]
+        issuers = [ssl.PEM_cert_to_DER_cert(each.public_bytes()) for each in sent[1:]]
+        own = sock.getpeercert(binary_form=True) or b""
+        return cls(address, is_router, (own, *issuers), tuple(names or common_names))
 
-        The operator gives all servers the same certificate, so there is no point in checking for a specific pod. Any
-        cluster domain is accepted, because the Kubernetes API does not expose the actual domain.
-        """
-        service = r"[a-z0-9.-]+".join(map(re.escape, self.service.split("{domain}")))
-        pattern = re.compile(rf"(\*|{re.escape(self.cluster)}-(\d+|\*))\.{service}", re.IGNORECASE)
-        return any(pattern.fullmatch(name) for name in host_names(certificate))
+    @property
+    def fingerprint(self) -> str:
+        """The SHA-256 digest of its certificate, in lowercase hexadecimal digits."""
+        return hashlib.sha256(self.chain[0]).hexdigest()
 
 
-def host_names(certificate: Mapping[str, Any]) -> list[str]:
-    """Return the DNS names in a result of `SSLSocket.getpeercert`, falling back to the common name."""
-    names = [value for kind, value in certificate.get("subjectAltName", ()) if kind == "DNS"]
-    return names or [value for part in certificate.get("subject", ()) for key, value in part if key == "commonName"]
+class UnknownCertificate(Exception):
+    """Ends a connection before the login, and hands the peer's certificate to the code that opened it."""
+
+    def __init__(self, peer: Peer) -> None:
+        self.peer = peer
+
+
+class Trust(ABC):
+    """Decides whether a peer may receive a password."""
+
+    @abstractmethod
+    def check(self, peer: Peer) -> None:
+        """Raise an error unless the peer is the intended one."""
+
+    def context(self, is_router: bool) -> ssl.SSLContext:
+        """Return the context for the handshake. By default, it leaves the whole decision to `check`."""
+        return tls_context()
+
+    @property
+    def advice(self) -> str:
+        """The next step if a peer offers no TLS, or `context` rejects its certificate."""
+        return "Turn on TLS there."
+
+    def connect(self, host: str, port: int, attempt: Callable[[], T]) -> T:
+        """Open a connection with `attempt`. An override can learn about an `UnknownCertificate`, and try again."""
+        return attempt()
+
+    def reading_ahead(self) -> AbstractContextManager[object]:
+        """Return a context in which new certificates are looked up in advance, so that connections do not wait."""
+        return nullcontext()
+
+
+@dataclass(frozen=True)
+class AnyCertificate(Trust):
+    """Accepts every peer. It is for a route that has only one possible end, such as a port forward to a pod."""
+
+    def check(self, peer: Peer) -> None:
+        pass
+
+
+class NoCertificate(Trust):
+    """Accepts no peer. A connection raises `UnknownCertificate`, and so reads the certificate without a login."""
+
+    def check(self, peer: Peer) -> None:
+        raise UnknownCertificate(peer)
+
+
+class NotedCertificate(Trust):
+    """Accepts every peer like `AnyCertificate`, and keeps the last one."""
+
+    peer: Peer | None = None
+
+    def check(self, peer: Peer) -> None:
+        self.peer = peer
+
+
+def rejection(message: str, errno: int = NOT_VERIFIED) -> Exception:
+    """Log and return the driver's error for a peer whose identity is not established."""
+    from mysql.connector import InterfaceError
+
+    _log_once(message)
+    return InterfaceError(message, errno=errno)
+
+
+@functools.cache
+def _log_once(message: str) -> None:
+    """Polling loops and test clients retry after any failed connection, which would otherwise hide the cause."""
+    log("certificate-rejected", message=message)
+
+
+@functools.cache
+def tls_context() -> ssl.SSLContext:
+    """Return the shared TLS context that does not verify certificates itself."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context
 
 
 @functools.cache
 def verifying_context(authority: str, check_hostname: bool = False) -> ssl.SSLContext:
     """Return the shared TLS context that trusts these PEM certificates and none of the system's."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    # Steps connect to members by IP address, so `Trust.names_a_server` checks their names instead.
     context.check_hostname = check_hostname
     # Accept an intermediate CA as the trust anchor, because the cluster's CA is not necessarily a root CA.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     context.load_verify_locations(cadata=authority)
     return context
+
+
+def read_authority(text: str) -> str:
+    """Return a bundle of CA certificates in the form that `verifying_context` takes. Raise ValueError if it is none."""
+    # The comments of a bundle can have non-ASCII characters, which the `ssl` module rejects.
+    authority = text.encode("ascii", "ignore").decode()
+    try:
+        verifying_context(authority)
+    except ssl.SSLError as error:
+        raise ValueError("not a PEM certificate") from error
+    return authority

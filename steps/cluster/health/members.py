@@ -10,7 +10,7 @@ from steps.cluster.health.servers import saturation_advice
 from steps.cluster.locks import multi_primary
 from steps.cluster.state.facts.outage import repair_command, show_repair
 from steps.cluster.state.facts.values import Facts, Server
-from steps.cluster.state.topology import Topology
+from steps.cluster.state.topology import Topology, Unverified
 from steps.core.advice import Risk
 from steps.core.submission import submit
 from steps.core.text import counted, counted_or_no
@@ -24,8 +24,8 @@ def judge_members(facts: Facts) -> list[Finding]:
     """Check the quorum, the primary, the number of members and their versions."""
     topology = facts.topology
     if not topology.quorum:
-        if saturated := judge_saturation(topology):
-            return saturated
+        if unread := judge_saturation(topology) or _judge_unverified(topology):
+            return unread
         reasons = "; ".join(f"{pod}: {reason}" for pod, reason in topology.unreachable.items())
         return [
             Finding(
@@ -37,7 +37,7 @@ def judge_members(facts: Facts) -> list[Finding]:
                 waits=not (facts.outage.obstacles or facts.outage.is_unconfirmed),
             )
         ]
-    findings = [Finding("quorum", OK, topology.summary())]
+    findings = [Finding("quorum", OK, topology.summary()), *_judge_unverified(topology)]
     if primaries := facts.writers_by_mode:
         findings.append(Finding("primary", OK, f"multi-primary mode: {', '.join(member.pod for member in primaries)}"))
     elif topology.primary is None:
@@ -137,6 +137,16 @@ def judge_saturation(topology: Topology, namespace: str = "") -> list[Finding]:
     impact = "max_connections is reached and the administrators' extra connection is in use, so no client can connect"
     detail = f"could not be checked: {seen}" + (f" ({others})" if others else "")
     return [Finding("quorum", CRITICAL, detail, impact, advice=[advice])]
+
+
+def _judge_unverified(topology: Topology) -> list[Finding]:
+    """Report servers whose identity is not established. They may be running, and then need no repair."""
+    reasons = [f"{pod}: {why}" for pod, why in topology.unreachable.items() if isinstance(why, Unverified)]
+    if not reasons:
+        return []
+    severity = WARNING if topology.quorum else CRITICAL
+    impact = "no step logs in there, so it cannot be checked, backed up or changed"
+    return [Finding("identity", severity, " ".join(reasons), impact, "remove that cause, and run check-cluster again")]
 
 
 def judge_operator(facts: Facts) -> list[Finding]:

@@ -7,8 +7,9 @@ from dataclasses import replace
 
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
+from steps.cluster.model.pod_certificates import PodCertificates
 from steps.cluster.model.resource import Cluster
-from steps.cluster.model.tls import trust_for
+from steps.cluster.model.tls import ClusterTrust, authority_of
 from steps.core.errors import StepError
 from steps.core.own_pod import own_pod
 
@@ -17,7 +18,7 @@ def root_credentials(kube: Kube, cluster: Cluster) -> Credentials:
     """Return the administrator credentials from the Secret that the InnoDBCluster references.
 
     Raises:
-        Refused: mysql-tls-verify is on, and the cluster has no usable CA.
+        Refused: The cluster's CA is invalid.
     """
     name = cluster.root_secret
     values = kube.secret(name)
@@ -42,4 +43,6 @@ def credentials_for(kube: Kube, cluster: Cluster, user: str, password: str) -> C
     """Return the credentials for one of a cluster's accounts."""
     pod = own_pod()
     is_same_namespace = pod is not None and pod.namespace == kube.namespace
-    return Credentials(user, password, trust_for(kube, cluster), cluster_uid=cluster.uid if is_same_namespace else "")
+    pods = PodCertificates(kube, cluster.name, Credentials(user, password))
+    trust = ClusterTrust(cluster.name, authority_of(kube, cluster), pods)
+    return Credentials(user, password, trust, cluster_uid=cluster.uid if is_same_namespace else "")

@@ -17,7 +17,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.pods import address_of, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, close, connect, query, session
 from steps.clients.mysql.error_numbers import LOGIN_DENIED
-from steps.clients.mysql.tls import NOT_VERIFIED
+from steps.clients.mysql.tls import NOT_VERIFIED, REJECTIONS, UnverifiedPeer
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.resource import Cluster
@@ -43,6 +43,10 @@ QUEUES_SQL = (
 
 class LoginDenied(str):
     """The error message of a server that responds, but rejects the password (error 1045)."""
+
+
+class Unverified(str):
+    """The reason why a step did not log in to a program that responds at a server's address."""
 
 
 @dataclass(frozen=True)
@@ -127,7 +131,7 @@ class Topology:
         primary: The single ONLINE primary that more than half of the group reports, or None.
         quorum: Whether more than half of the members report the same view, and most members in that view are reachable.
         views: Each server's own view, by pod name.
-        unreachable: The error for each pod that did not report a view. It may be a `LoginDenied`.
+        unreachable: The error for each pod that did not report a view. It may be a `LoginDenied` or `Unverified`.
         different_rows: The pods in which compare-members has found rows that differ from the primary's.
     """
 
@@ -365,10 +369,11 @@ def read_views(
 
     Raises:
         Refused: No server reported a view, and a certificate was rejected. Waiting would not help.
+        UnverifiedPeer: No server reported a view, and a certificate could not be verified yet.
     """
     import mysql.connector
 
-    rejections: dict[str, str] = {}
+    rejections: dict[str, mysql.connector.Error] = {}
 
     def read_one(pod: str) -> View | str:
         if not addresses[pod]:
@@ -376,8 +381,9 @@ def read_views(
         try:
             return read_view(addresses[pod], credentials, timeout=timeout)
         except (mysql.connector.Error, OSError) as error:
-            if isinstance(error, mysql.connector.Error) and error.errno == NOT_VERIFIED:
-                rejections[pod] = str(error.msg)
+            if isinstance(error, mysql.connector.Error) and error.errno in REJECTIONS:
+                rejections[pod] = error
+                return Unverified(error.msg)
             message = f"{type(error).__name__}: {error}"
             return LoginDenied(message) if getattr(error, "errno", None) == LOGIN_DENIED else message
 
@@ -386,7 +392,9 @@ def read_views(
     answers = dict(zip(addresses, map_in_threads(read_one, addresses), strict=True))
     views = {pod: answer for pod, answer in answers.items() if isinstance(answer, View)}
     if rejections and not views:
-        raise Refused(f"Did not log in to {', '.join(sorted(rejections))}: {rejections[min(rejections)]}")
+        first = rejections[min(rejections)]
+        kind = Refused if first.errno == NOT_VERIFIED else UnverifiedPeer
+        raise kind(f"Did not log in to {', '.join(sorted(rejections))}: {first.msg}")
     return locate_members(views, addresses), {pod: answer for pod, answer in answers.items() if isinstance(answer, str)}
 
 

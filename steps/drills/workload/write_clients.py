@@ -18,6 +18,7 @@ from __future__ import annotations
 import select
 import threading
 from collections.abc import Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -311,8 +312,13 @@ class WorkloadClients:
             for kind, count, endpoint in kinds
             for number in range(count)
         ]
+        self._trust = write_to.credentials.trust
+        self._running = ExitStack()
 
     def start(self) -> None:
+        """Start the clients. Certificates are read beside them, so that a new Router does not delay an attempt."""
+        if self._trust:
+            self._running.enter_context(self._trust.reading_ahead())
         for client in self.clients:
             client.start()
 
@@ -327,6 +333,7 @@ class WorkloadClients:
 
     def stop(self) -> list[ClientRecord]:
         """Stop all clients and return their records. This takes at most about `LAST_CALL_SECONDS`."""
+        self._running.close()
         for client in self.clients:
             client.stop()
         share = LAST_CALL_SECONDS / max(1, len(self.clients))

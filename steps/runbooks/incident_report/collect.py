@@ -11,7 +11,7 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.reserved import is_too_many_connections
-from steps.clients.mysql.tls import SETTING
+from steps.clients.mysql.tls import UnverifiedPeer
 from steps.cluster.health.servers import is_full
 from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.operator import log as operator_log
@@ -36,8 +36,8 @@ NODE_GRANT = "Ask an administrator to run `tiphys install -n {namespace} --only-
 OPERATOR_GRANT = "Ask an administrator to apply manifests/examples/operator-log.yaml (see docs/incident-report.md)."
 SECRET_REMEDY = "Its values were removed only where they match a pattern. Review the files before you share them."
 REJECTED_ADVICE = (
-    f"{SETTING} is on, and the certificate of {{pods}} was rejected. The report's list of what was not collected "
-    "has the reason. Check the Secrets that spec.tlsSecretName and spec.tlsCASecretName of {cluster} name."
+    "The certificate of {pods} could not be verified. Remove the cause, which is in the report's list of what was not "
+    "collected."
 )
 
 SECONDS = 4.0
@@ -120,9 +120,9 @@ class Collector:
         if resource is not None and self.credentials is None:
             reading_account = start("Root account", lambda: find_login(kube, resource).credentials)
             self.credentials = reading_account.result()
-            if isinstance(reading_account.error, Refused):  # The cluster has no CA with which to verify its servers.
+            if isinstance(reading_account.error, Refused):  # The cluster's CA is invalid.
                 tls_advice = str(reading_account.error)
-        no_login = f"{SETTING} is on, but there is no usable CA." if tls_advice else "No account to log in with."
+        no_login = "The cluster's CA is invalid." if tls_advice else "No account to log in with."
         addresses = {pod: address for pod, address in server_addresses(servers).items() if address}
         reading_members, reading_error_logs = {}, {}
         for pod in pods:
@@ -143,9 +143,10 @@ class Collector:
         states = {pod: state for pod, each in reading_members.items() if (state := each.result())}
         refusing = [pod for pod, each in reading_members.items() if each.error and is_too_many_connections(each.error)]
         unverified = [pod for pod in pods if pod in addresses] if tls_advice else []
-        if self.credentials and self.credentials.trust:
-            unverified = [pod for pod, each in reading_members.items() if isinstance(each.error, Refused)]
-            tls_advice = REJECTED_ADVICE.format(pods=", ".join(unverified), cluster=cluster) if unverified else ""
+        if self.credentials:
+            rejections = Refused | UnverifiedPeer
+            unverified = [pod for pod, each in reading_members.items() if isinstance(each.error, rejections)]
+            tls_advice = REJECTED_ADVICE.format(pods=", ".join(unverified)) if unverified else ""
         return Evidence(
             cluster=cluster,
             namespace=kube.namespace,

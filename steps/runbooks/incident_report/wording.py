@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from steps.clients.mysql.gtid import GtidSet
-from steps.clients.mysql.tls import SETTING
 from steps.cluster.state.facts.outage import explain_outage, repair_command
 from steps.core.advice import Advice
 from steps.runbooks.incident_report.cause import Cause
@@ -145,7 +144,7 @@ def headline(cause: Cause, evidence: Evidence) -> str:
 
 def state_now(cause: Cause, evidence: Evidence) -> str:
     """Describe the state of the group, and name the servers that could not be verified."""
-    reason = f"because {SETTING} is on and verification failed"
+    reason = "because the verification of certificates failed"
     if evidence.is_state_unknown:
         return f"The state of the group is unknown: no server could be queried, {reason}."
     state = _observed_state(cause, evidence)

@@ -142,12 +142,6 @@ class Preflight:
         return []
 
     def warnings(self) -> Iterator[str]:
-        if not self.server.credentials.trust:
-            has_tls = query(self.source, "SHOW SESSION STATUS LIKE 'Ssl_cipher'")[0][1]
-            yield (
-                f"The source's certificate and name are not verified: Secret {self.server.secret} has no ca.crt."
-                + ("" if has_tls else " The source offers no TLS, so the data is not encrypted.")
-            )
         if release_of(self.version) < (8, 4) < release_of(self.ours["version"]):
             yield "Oracle does not support replication from MySQL 8.0 to 9. Prefer a cluster of 8.4."
 

@@ -204,6 +204,8 @@ class _Follow(_MoveChange):
         return not has_snapshot or (self.options.start_over and not is_retry)
 
     def _plan_checked(self, check: Preflight, target: Connection, previous: Move | None) -> Plan[_Found]:
+        if self.options.follow:
+            check.server.channel_trust()
         if previous is None or self._needs_copy(previous):
             plan = self._plan_copy(check, target, previous)
         else:
@@ -365,7 +367,9 @@ class _Follow(_MoveChange):
         with open_channel(self.primary, move) as channel:
             while True:
                 if not channel.status().is_running:
-                    channel.create(source, self._write_authority(source, channel.connection))
+                    trust = source.channel_trust()
+                    ca_file = self._write_authority(trust.certificates, channel.connection)
+                    channel.create(source, ca_file, checks_name=trust.checks_name)
                 try:
                     channel.catch_up(source)
                     break
@@ -376,14 +380,12 @@ class _Follow(_MoveChange):
         self.verdict, self.result = "following", f"{self.cluster} {move.status}. The copied accounts are locked."
         offer(submit("cut-over", "Compare the copy with the source.", cluster=self.cluster, dry_run=True))
 
-    def _write_authority(self, source: SourceServer, target: Connection) -> str:
+    def _write_authority(self, certificates: str, target: Connection) -> str:
         """Store the source's CA in the primary's temporary directory, because a channel accepts only a file."""
-        if not (trust := source.credentials.trust):
-            return ""
         path = f"{query(target, 'SELECT @@tmpdir')[0][0].partition(':')[0]}/tiphys-move-{self.resource.uid}.pem"
         pods = {address: pod for pod, address in server_addresses(self.kube.servers(self.cluster)).items()}
-        command = ["sh", "-c", 'head -c "$1" >"$2"', "sh", str(len(trust.authority)), path]
-        if (result := self.kube.execute(pods[self.primary.host], "mysql", command, stdin=trust.authority)).exit_code:
+        command = ["sh", "-c", 'head -c "$1" >"$2"', "sh", str(len(certificates)), path]
+        if (result := self.kube.execute(pods[self.primary.host], "mysql", command, stdin=certificates)).exit_code:
             raise StepError(f"The source's CA could not be written to {path} on the primary: {result.stderr}")
         return path
 

@@ -32,7 +32,7 @@ from tests.help.waiting import eventually
 
 def plain_session(server):
     """Open a session without TLS, because the handshake costs more than the statements of most helpers."""
-    return session(server.address, 3306, ROOT, read_timeout=200, tls=False)
+    return session(server.address, 3306, ROOT, read_timeout=200)
 
 
 def sql(server, *statements):

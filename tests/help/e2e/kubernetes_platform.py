@@ -9,12 +9,12 @@ from pathlib import Path
 
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
+from steps.clients.kube.port_forward import LOOPBACK, forward
 from steps.clients.kube.workflows import is_over
 from tests.help.cluster.profiles import set_profiles
 from tests.help.e2e.prerequisites import NAMESPACE_PREFIX, connect, find_storage_class
 from tests.help.e2e.tunnel import Routes, tunnelling
 from tests.help.scenarios.platform_run import TIPHYS, Platform, wait_for
-from tiphys.clients.port_forward import LOOPBACK, forward
 from tiphys.clients.s3 import bucket_of
 
 WEBHOOK_PORT = 12000

@@ -12,8 +12,8 @@ from mysql.connector import InterfaceError, errorcode
 from mysql.connector.network import MySQLTCPSocket
 
 from steps.clients.kube.pods import is_ready, is_terminating, name_of
+from steps.clients.kube.port_forward import LOOPBACK, _relay
 from tests.help.application.history import Period
-from tiphys.clients.port_forward import LOOPBACK, _relay
 from tiphys.errors import ToolError
 
 CACHE_SECONDS = 1

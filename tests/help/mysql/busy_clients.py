@@ -35,7 +35,7 @@ def calling(primary: Server, call: str, clients: int) -> Iterator[None]:
     stopped = threading.Event()
 
     def write(client: int) -> None:
-        with closing(primary.connect(tls=False)) as connection:
+        with closing(primary.connect()) as connection:
             while not stopped.is_set():
                 query(connection, call, [client])
 

@@ -12,11 +12,12 @@ from pathlib import Path
 from typing import Any
 
 from steps.clients.mysql.connection import Credentials, close, connect, query, quoted
+from steps.clients.mysql.tls import AnyCertificate
 from tests.help.local.platform import free_ports, own_subnet
 from tiphys.local.innodbcluster.metadata import SCHEMA, schema_statements
 from tiphys.local.mysql import packages as mysql_packages
 
-ROOT = Credentials("root", "only-for-tests")
+ROOT = Credentials("root", "only-for-tests", AnyCertificate())
 REPLICATION = Credentials("repl", "only-for-tests-too")
 GROUP = "8a94f357-aab4-11df-86ab-c80aa9420000"
 

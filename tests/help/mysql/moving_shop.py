@@ -9,7 +9,7 @@ from contextlib import contextmanager
 
 import mysql.connector
 
-from steps.clients.mysql.connection import Credentials, close, connect, query, session
+from steps.clients.mysql.connection import Credentials, close, connect, query, read_certificate, session
 from tests.help import PROJECT
 from tests.help.local.platform import free_ports
 from tests.help.mysql.group import ROOT, SETTINGS, Server, as_new
@@ -109,7 +109,13 @@ def heartbeat(server):
 
 
 def secret_of(server):
-    return {"host": server.address, "port": "3306", "user": MOVER.user, "password": MOVER.password}
+    return secret_for(server.address, MOVER)
+
+
+def secret_for(host, login):
+    """Return the values of a move's Secret."""
+    fingerprint = read_certificate(host, 3306).fingerprint
+    return {"host": host, "port": "3306", "user": login.user, "password": login.password, "fingerprint": fingerprint}
 
 
 @contextmanager

@@ -68,7 +68,7 @@ def _copy(source: socket.socket, target: socket.socket) -> None:
 
 def _is_writable(server: str) -> bool:
     try:
-        connection = connect(server, SERVER_PORT, ROOT, timeout=1.0, read_timeout=1.0, tls=False)
+        connection = connect(server, SERVER_PORT, ROOT, timeout=1.0, read_timeout=1.0)
         try:
             return bool(query(connection, "SELECT @@global.super_read_only")[0][0] == 0)
         finally:

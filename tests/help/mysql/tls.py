@@ -8,13 +8,16 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import ec
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, query, session
-from steps.clients.mysql.tls import VARIABLE
+from steps.cluster.model import pod_certificates
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.resource import Cluster
-from steps.cluster.model.spec import scratch_tls
+from tests.help.certificates import PEM, certificate
 from tests.help.cluster.group_cluster import make_pod
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import ROOT, Server
@@ -25,12 +28,33 @@ Present = Callable[[dict[str, str] | None], None]
 
 @functools.cache
 def issued(name: str = f"*.{SERVICE}", subject: str = "demo") -> dict[str, str]:
-    return scratch_tls.issue(subject, [name])
+    """Return the files of a new CA and of a certificate for the DNS name."""
+    ca_key, key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
+    issuer, names = f"{subject}-ca", x509.SubjectAlternativeName([x509.DNSName(name)])
+    files = {
+        "ca.pem": certificate(issuer, issuer, ca_key, ca_key, (x509.BasicConstraints(True, None), True)),
+        "tls.crt": certificate(subject, issuer, key, ca_key, (names, False)),
+        "tls.key": key.private_bytes(PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()),
+    }
+    return {file: content.decode() for file, content in files.items()}
+
+
+def write_files(folder: Path, keys: dict[str, str] | None) -> list[Path]:
+    """Write the CA, the certificate and the key, and return their paths. Without `keys`, the files are empty."""
+    paths = [folder / name for name in ("ca.pem", "tls.crt", "tls.key")]
+    for path in paths:
+        path.write_text(keys[path.name] if keys else "")
+    return paths
+
+
+def forget_certificates() -> None:
+    """Make this process as ignorant as a new step."""
+    pod_certificates._knowledge_of.cache_clear()
 
 
 @pytest.fixture
-def present(server: Server, kube: Kube, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Present]:
-    """Enable TLS verification. Yield a function that sets the server's certificate, or disables TLS if given None."""
+def present(server: Server, kube: Kube, tmp_path: Path) -> Iterator[Present]:
+    """Yield a function that sets the server's certificate, or disables TLS if given None. The cluster has a CA."""
     if kube.find("innodbclusters", "demo") is None:
         kube.create("secrets", object_of("Secret", "demo-secret", stringData={"rootPassword": ROOT.password}))
         kube.create("secrets", object_of("Secret", "demo-ca", stringData={"ca.pem": issued()["ca.pem"]}))
@@ -44,21 +68,16 @@ def present(server: Server, kube: Kube, tmp_path: Path, monkeypatch: pytest.Monk
         query(admin, "SET GLOBAL ssl_ca = %s, GLOBAL ssl_cert = %s, GLOBAL ssl_key = %s", files)
         query(admin, "ALTER INSTANCE RELOAD TLS NO ROLLBACK ON ERROR")
 
-    def present(keys: dict[str, str] | None) -> None:
-        paths = [tmp_path / name for name in ("ca.pem", "tls.crt", "tls.key")]
-        for path in paths:
-            path.write_text(keys[path.name] if keys else "")
-        load(*map(str, paths))
-
-    monkeypatch.setenv(VARIABLE, "on")
-    yield present
+    forget_certificates()
+    yield lambda keys: load(*map(str, write_files(tmp_path, keys)))
     load(*original)
     close(admin)
+    forget_certificates()
 
 
 def credentials_for(kube: Kube, **spec: Any) -> Credentials:
     cluster = kube.cluster("demo")
-    return root_credentials(kube, Cluster({**cluster, "spec": Cluster({**cluster["spec"], **spec})}))
+    return root_credentials(kube, Cluster({**cluster, "spec": {**cluster.spec, **spec}}))
 
 
 def cipher(server: Server, credentials: Credentials, **options: Any) -> str:

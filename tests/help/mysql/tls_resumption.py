@@ -1,11 +1,11 @@
 """Makes the TLS handshakes between a test process and MySQL cheaper, because the server tests make thousands.
 
-Connections that verify the certificate, and steps in their own process, still use the product's settings.
+Connections that verify a CA, and steps in their own process, still use the product's settings.
 """
 
 import ssl
 
-from steps.clients.mysql.driver import tls_context
+from steps.clients.mysql.tls import NoCertificate, tls_context
 
 _sessions_by_server = {}
 
@@ -23,6 +23,9 @@ class _ResumingSocket(ssl.SSLSocket):
 
 
 def resume_tls_sessions():
+    # A resumed session lacks the issuers' certificates, which `read_certificate` returns.
+    separate = tls_context.__wrapped__()
+    NoCertificate.context = lambda *_: separate
     context = tls_context()
     context.sslsocket_class = _ResumingSocket
     # TLS 1.3 would repeat the key exchange for a resumed session.

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 import pytest
 
 from steps.backups.loading.write_set_history import HISTORY
+from steps.clients.kube.api import ExecResult
 from steps.clients.mysql.connection import session
 from steps.cluster.health.move import check_move
 from steps.cluster.locks import cluster_lock
@@ -145,6 +146,12 @@ class Sides:
         assert sql(self.target, "SELECT @@local_infile AND NOT @@read_only") == [(0,)]
 
 
+def execute_here(_kube, _pod, _container, command, stdin="", **_):
+    """Run a pod's command on this machine, where its server runs."""
+    done = subprocess.run(command, input=stdin, capture_output=True, text=True)
+    return ExecResult(done.returncode, done.stdout, done.stderr)
+
+
 @contextmanager
 def both_sides(folder, bucket, size=1, version=""):
     """Run a source with the shop, and an empty cluster named demo."""
@@ -159,6 +166,7 @@ def both_sides(folder, bucket, size=1, version=""):
     ):
         for name, value in (s3_environment(bucket) | {"STEP_OUTPUTS": str(folder)}).items():
             patch.setenv(name, value)
+        patch.setattr(Kube, "execute", execute_here)
         make_cluster(kube)
         kube.patch_cluster("demo", {"spec": {"instances": size}})
         for number, member in itertools.zip_longest(range(3), members):

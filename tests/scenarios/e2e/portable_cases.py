@@ -11,7 +11,7 @@ from tests.help.e2e.prerequisites import find_storage_class
 from tests.help.local.apiserver import object_of
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT
-from tests.help.mysql.moving_shop import source_server, sql
+from tests.help.mysql.moving_shop import secret_for, source_server, sql
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.shop_writers import connect
 from tests.scenarios.conformance import busy_cases
@@ -84,7 +84,7 @@ def move_in(runs):
         host = source_pod(runs)
     else:
         host = runs.cleanup.enter_context(source_server(runs.platform.home / "source", f"{own_subnet(61)}.9")).address
-    login = {"host": host, "user": ROOT.user, "password": ROOT.password}
+    login = secret_for(host, ROOT)
     subject.kube.create("secrets", object_of("Secret", "source", stringData=login))
     runs.cleanup.callback(subject.kube.delete, "secrets", "source")
     busy_cases.move_application(runs, new, "source")

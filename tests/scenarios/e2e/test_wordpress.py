@@ -7,9 +7,9 @@ import requests
 import yaml
 
 from steps.clients.kube.pods import name_of
+from steps.clients.kube.port_forward import LOOPBACK, forward
 from tests.help import PROJECT
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS
-from tiphys.clients.port_forward import LOOPBACK, forward
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(2400)]
 

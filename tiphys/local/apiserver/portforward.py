@@ -11,6 +11,8 @@ from contextlib import closing, suppress
 
 from aiohttp import WSMsgType, web
 
+from steps.clients.kube.lost_nodes import is_on_lost_node
+from tiphys.local.api.errors import ApiError
 from tiphys.local.apiserver.errors import bad_request
 from tiphys.local.apiserver.requests import Target, whole_number
 from tiphys.local.apiserver.store import Store
@@ -24,6 +26,8 @@ async def handle_port_forward(request: web.Request, target: Target, store: Store
     record = store.require(target.kind, target.namespace, target.name or "")
     if not (address := (record.obj.get("status") or {}).get("podIP")):
         raise bad_request(f'pod "{target.name}" is not running')
+    if is_on_lost_node(record.obj):
+        raise ApiError(500, "InternalError", "error dialing backend: the kubelet does not respond")
     port, socket = whole_number(request, "ports") or 0, web.WebSocketResponse(protocols=["v4.channel.k8s.io"])
     if not 0 < port < 1 << 16 or not socket.can_prepare(request):
         raise bad_request("port forwarding requires a WebSocket and one port in `ports`; SPDY is not supported")

@@ -20,6 +20,7 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dumping.dump import DumpOptions, write_dump
 from steps.backups.dumping.snapshot import take_snapshot
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, unquoted
+from steps.clients.mysql.tls import AnyCertificate
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError
 from steps.core.log import set_step
@@ -127,7 +128,7 @@ def dump(target: Bucket, prefix: str, spec: BackupSpec, source: tuple[str, str],
     if target.keys(prefix):
         raise StepError(f"Cannot write the dump to s3://{target.name}/{prefix} because the prefix is not empty")
     pod, address = source
-    credentials = Credentials(admin.user, admin.password)
+    credentials = Credentials(admin.user, admin.password, AnyCertificate())  # Like MySQL Shell, verify nothing.
     threads = int(spec.options.get("threads") or THREADS)
     size = int(spec.options.get("bytesPerChunk") or BYTES_PER_CHUNK)
     system_schemas = tuple(

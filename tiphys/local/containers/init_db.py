@@ -16,6 +16,7 @@ from steps.backups.dump_format.source import S3Source, Source, Stream
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import SERVER_PORT, Credentials
+from steps.clients.mysql.tls import AnyCertificate
 from steps.core.polling import poll
 from tiphys.local.containers.aws_files import bucket
 from tiphys.local.innodbcluster.accounts import Account, admin_statements, create_local, recovery_statements
@@ -61,7 +62,7 @@ def load_dump(address: str, spec: InitSpec, files: Mapping[str, str], admin: Acc
     """
     threads = int(spec.options.get("threads") or THREADS)
     dump_bucket = bucket(spec.place, files, connections=threads + 8)
-    credentials = Credentials(admin.user, admin.password)
+    credentials = Credentials(admin.user, admin.password, AnyCertificate())  # Like MySQL Shell, verify nothing.
     try:
         with Session(admin.user, admin.password, address=address) as session:
             # Enable writes for the load. A server is read-only until it joins its group.

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import Any
 
 from mysql.connector.connection import MySQLConnection
 from mysql.connector.errors import Error as SqlError
 
 from steps.clients.mysql.driver import Connection
+from steps.clients.mysql.tls import AnyCertificate
 
 __all__ = ["Session", "SqlError"]
 
@@ -39,7 +41,7 @@ class Session:
         """
         endpoint: dict[str, Any] = {"unix_socket": socket} if socket else {"host": address, "port": 3306}
         # For TCP, use the `Connection` class. It reuses one TLS context, so the CA certificates load only once.
-        connect = MySQLConnection if socket else Connection
+        connect = MySQLConnection if socket else partial(Connection, trust=AnyCertificate())
         self._connection = connect(
             **endpoint,
             user=user,

@@ -29,7 +29,7 @@ from steps.cluster.model.spec.profiles import PROFILES, Profiles, read_profiles
 from steps.cluster.model.spec.references import exists, missing_objects
 from steps.cluster.model.spec.source import SourceSpec
 from steps.cluster.model.spec.taken_names import require_free_names
-from steps.cluster.model.tls import trust_for
+from steps.cluster.model.tls import authority_of
 from steps.core.advice import Advice
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Refused
@@ -67,7 +67,7 @@ def plan_cluster(kube: Kube, name: str, request: ClusterRequest, source: SourceS
             f"{'; '.join(problems)}."
         )
     _check_limits(kube, resource)
-    trust_for(kube, resource)
+    authority_of(kube, resource)
     return resource
 
 

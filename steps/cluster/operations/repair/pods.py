@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.lost_nodes import is_on_lost_node
 from steps.clients.kube.pods import abandoning_finalizers, address_of, is_terminating, last_change
 from steps.cluster.operations.repair.state import Pod
 
@@ -70,6 +71,7 @@ def judge_pod(pod: Object | None, nodes: dict[str, str] | None, now: datetime) -
         address=address_of(pod),
         detail=detail,
         stopped=stopped,
+        is_on_lost_node=is_on_lost_node(pod),
         changing=changing,
         terminating=is_terminating(pod),
         stuck=stopped and any(name in FINALIZERS for name in abandoning_finalizers(pod, now)),

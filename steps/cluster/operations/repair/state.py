@@ -121,6 +121,7 @@ class Pod:
     terminating: bool = False
     stuck: bool = False
     denies_login: bool = False
+    is_on_lost_node: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

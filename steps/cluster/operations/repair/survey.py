@@ -15,6 +15,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials,
 from steps.clients.mysql.error_numbers import LOGIN_DENIED, cause_number
 from steps.clients.mysql.gtid import GtidSet, with_uuids
 from steps.clients.mysql.held_gtids import executed
+from steps.clients.mysql.tls import UnverifiedPeer
 from steps.cluster.locks import multi_primary
 from steps.cluster.model.client import Kube
 from steps.cluster.model.move_record import last_move
@@ -99,7 +100,7 @@ class Surveyor:
         self._late_writes: dict[GtidSet, GtidSet] = {}
 
     def survey(self) -> Survey:
-        """Return the current state. Raise Refused if a certificate is rejected."""
+        """Return the current state. Raise an error if a server cannot be verified, because it is not absent."""
         resource = self.kube.cluster(self.cluster)
         found = {name_of(pod): pod for pod in self.kube.servers(self.cluster)}
         names = sorted({*found, *(pod_name(self.cluster, ordinal) for ordinal in range(resource.server_count))})
@@ -144,10 +145,12 @@ class Surveyor:
                 return read_status(
                     connection, pods, lambda: try_write(pods[name].address, self._router) if self._router else 0
                 )
+        except (UnverifiedPeer, Refused):
+            if not pods[name].is_on_lost_node:
+                raise
+            return ""  # Another program may have received the pod's address.
         except Temporary:
             return ""
-        except Refused:
-            raise
         except StepError as error:
             message = str(error).rstrip(".")
             return LoginDenied(message) if cause_number(error) == LOGIN_DENIED else message

@@ -1,32 +1,26 @@
-"""Tests of mysql-tls-verify against a real server that presents different certificates."""
+"""Tests of a cluster with a CA, against a real server that presents different certificates."""
 
 from __future__ import annotations
 
-import socket
-import ssl
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
+from mysql.connector import InterfaceError
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, require_verified_router, session
-from steps.clients.mysql.tls import VARIABLE, Trust, host_names, is_required
+from steps.clients.mysql.tls import Peer
 from steps.cluster.model import tls
 from steps.cluster.model.client import Kube
-from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.resource import Cluster
-from steps.cluster.model.spec import scratch_tls
-from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.cluster.state.topology import read_topology
-from steps.core.errors import BadParameters, Refused, StepError
+from steps.core.errors import Refused
 from tests.help.local.apiserver import object_of
-from tests.help.local.platform import own_subnet
-from tests.help.mysql.group import ROOT, Server
-from tests.help.mysql.router import router
+from tests.help.mysql.group import Server
 from tests.help.mysql.tls import SERVICE, Present, cipher, credentials_for, issued
 from tests.help.mysql.tls import present as present  # Imported as a pytest fixture.
 
@@ -52,9 +46,9 @@ def test_certificate_of_the_default_ca_secret_is_accepted(server: Server, kube: 
 @pytest.mark.parametrize(
     ("keys", "message"),
     [
-        (lambda: issued(subject="other"), r"cannot be verified with the CA in Secret demo-ca \(self.signed.* in"),
-        (self_signed, r"cannot be verified with the CA in Secret demo-ca \(self.signed certificate\)"),
-        (lambda: None, "would be reached without TLS"),
+        (lambda: issued(subject="other"), r"cannot be verified \(self.signed.* in .*Secret demo-ca"),
+        (self_signed, r"cannot be verified \(self.signed certificate\)"),
+        (lambda: None, "offers no TLS"),
     ],
     ids=["another CA", "self-signed", "no TLS"],
 )
@@ -69,91 +63,28 @@ def test_unverified_server_is_rejected_before_the_login(
         read_topology(kube, "demo")
 
 
-def test_any_certificate_is_accepted_while_the_setting_is_off(
-    server: Server, kube: Kube, present: Present, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    present(self_signed())
-    monkeypatch.setenv(VARIABLE, " Off ")
-    assert cipher(server, credentials_for(kube, tlsUseSelfSigned=True))
+def test_self_signed_server_without_tls_is_rejected(server: Server, kube: Kube, present: Present) -> None:
+    present(None)
+    with pytest.raises(Refused, match="offers no TLS"):
+        cipher(server, credentials_for(kube, tlsUseSelfSigned=True))
 
 
-@pytest.mark.both_versions
-def test_first_login_without_tls_does_not_send_the_password_in_clear_text(server, monkeypatch):
-    login = Credentials("uncached", "lönger than the nonce of 20 bytes")
-    with session(server.address, SERVER_PORT, ROOT) as connection:
-        query(connection, "CREATE USER uncached IDENTIFIED BY %s", [login.password])
-    sent, sendall = [], socket.socket.sendall
-    monkeypatch.setattr(socket.socket, "sendall", lambda self, data: sent.append(bytes(data)) or sendall(self, data))
-    for suffix, message in (("?", "Access denied"), ("?" * 200, "Turn on TLS")):
-        with pytest.raises(StepError, match=message):
-            cipher(server, replace(login, password=login.password + suffix), tls=False)
-        assert b"uncached" in b"".join(sent) and login.password.encode() not in b"".join(sent)
-    assert not cipher(server, login, tls=False)
-
-
-def test_certificate_with_another_name_is_accepted_only_from_a_router(
-    server: Server, kube: Kube, present: Present, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    keys, address = issued("db.example.com"), f"{own_subnet(86)}.21"
+def test_certificate_with_another_name_is_rejected(server: Server, kube: Kube, present: Present) -> None:
+    keys = issued("db.example.com")
     present(keys)
     kube.create("secrets", object_of("Secret", "company-ca", stringData={"ca.crt": f"# Fő CA\n{keys['ca.pem']}"}))
-    credentials = credentials_for(kube, tlsCASecretName="company-ca")
     with pytest.raises(Refused, match=r"certificate for db\.example\.com, not for \*\.demo-instances\.tiphys\.svc"):
-        cipher(server, credentials)
-    other_ca = credentials_for(kube)
-    # Turn off TLS verification, because the test Router inherits the environment and must connect without TLS.
-    monkeypatch.delenv(VARIABLE)
-    with router(address, [server.address]):
-        with session(address, 6446, credentials) as connection:
-            assert query(connection, "SELECT 1") == [(1,)]
-        with pytest.raises(Refused, match=r"the Router at .* cannot be verified.*spec\.router\.tlsSecretName"):
-            require_verified_router(address, other_ca)
-
-
-def test_callers_cannot_opt_out(server: Server, kube: Kube, present: Present) -> None:
-    present(issued())
-    with pytest.raises(Refused, match="has no CA with which to verify"):
-        cipher(server, ROOT)
-    with pytest.raises(Refused, match="without TLS"):
-        cipher(server, credentials_for(kube), tls=False)
+        cipher(server, credentials_for(kube, tlsCASecretName="company-ca"))
 
 
 @pytest.mark.usefixtures("present")
-def test_cluster_without_a_usable_ca_is_refused(kube: Kube) -> None:
+def test_invalid_ca_is_refused_and_a_deleted_one_locks_nobody_out(server: Server, kube: Kube) -> None:
     kube.create("secrets", object_of("Secret", "garbled", stringData={"ca.pem": "text"}))
     kube.create("secrets", object_of("Secret", "empty", stringData={"ca.pem": ""}))
-    for spec, message in (
-        ({"tlsUseSelfSigned": True}, "demo is configured for self-signed certificates"),
-        ({"tlsCASecretName": "gone"}, "Secret gone, .* does not exist"),
-        ({"tlsCASecretName": "demo-secret"}, r"has no CA \(its keys: rootPassword\)"),
-        ({"tlsCASecretName": "garbled"}, "has no valid PEM certificate"),
-        ({"tlsCASecretName": "empty"}, "has no valid PEM certificate"),
-    ):
-        with pytest.raises(Refused, match=message):
-            credentials_for(kube, **spec)
-
-
-def test_misspelled_setting_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(VARIABLE, "onn")
-    with pytest.raises(BadParameters, match="mysql-tls-verify in the ConfigMap tiphys-settings is 'onn'"):
-        is_required()
-
-
-def test_scratch_cluster_is_verified_with_its_own_ca(
-    server: Server, kube: Kube, present: Present, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(scratch_tls, "RESOLV_CONF", tmp_path / "resolv.conf")
-    scratch_tls.RESOLV_CONF.write_text("search tiphys.svc.corp.test svc.corp.test corp.test\n")
-    cluster, secret = new_cluster("verify-a", ClusterRequest(1, 0)), root_secret("verify-a", ROOT.password)
-    scratch_tls.add_certificates(cluster, secret, "tiphys")
-    kube.create("secrets", secret)
-    present(secret["stringData"])
-    with session(
-        server.address, SERVER_PORT, root_credentials(kube, Cluster(kube.create("innodbclusters", cluster)))
-    ) as mysql:
-        assert isinstance(mysql._socket.sock, ssl.SSLSocket)
-        names = host_names(mysql._socket.sock.getpeercert() or {})
-    assert names == [f"*.verify-a-instances.tiphys.svc.{domain}" for domain in ("cluster.local", "corp.test")]
+    for secret in ("demo-secret", "garbled", "empty"):
+        with pytest.raises(Refused, match=f"Secret {secret} must contain the CA of demo, but has no valid"):
+            credentials_for(kube, tlsCASecretName=secret)
+    assert cipher(server, credentials_for(kube, tlsCASecretName="gone"))
 
 
 @pytest.mark.parametrize(
@@ -170,7 +101,16 @@ def test_scratch_cluster_is_verified_with_its_own_ca(
 )
 def test_host_name_must_be_that_of_a_server_pod(name: str, template: str | None, accepted: bool) -> None:
     cluster = Cluster({"metadata": {"name": "demo"}, "spec": {"serviceFqdnTemplate": template}})
-    trust = Trust("demo", "demo-ca", "", tls.service_name(cluster, "tiphys"))
-    common_name = {"subject": ((("commonName", name),),)}
-    assert trust.names_a_server({"subjectAltName": (("DNS", name),)}) == trust.names_a_server(common_name) == accepted
-    assert not trust.names_a_server({**common_name, "subjectAltName": (("DNS", "db.example.com"),)})
+    authority = tls.Authority("demo", "demo-ca", "", tls.service_name(cluster, "tiphys"))
+
+    def accepts(**details: Any) -> bool:
+        sock = Mock(getpeercert=lambda binary_form=False: b"" if binary_form else details)
+        sock._sslobj.get_unverified_chain.return_value = []
+        with suppress(InterfaceError):
+            authority.check(Peer.of(sock, "address", is_router=False))
+            return True
+        return False
+
+    common_name = ((("commonName", name),),)
+    assert accepts(subjectAltName=(("DNS", name),)) == accepts(subject=common_name) == accepted
+    assert not accepts(subject=common_name, subjectAltName=(("DNS", "db.example.com"),))

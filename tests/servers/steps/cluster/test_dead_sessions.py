@@ -42,6 +42,7 @@ from tests.help.backups.server import test_address as unused_address
 from tests.help.drills.journal import make_book
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import MEMBER, ROOT
+from tests.help.mysql.moving_shop import secret_for
 from tests.help.mysql.sessions import AS_STEP, PASSWORD, busy_schema
 from tests.help.runbooks.end_sessions import follow_cure
 from tests.help.runbooks.restore_shop import rows, shop, step
@@ -155,7 +156,7 @@ def test_only_sessions_of_this_namespaces_dead_steps_are_ended(shop, kube, enter
     opened["gone"] = log_in()
     opened["application"] = log_in(user="app", password=PASSWORD)
     opened["other cluster"] = log_in(cluster_uid=str(uuid4()))
-    login = {"host": MEMBER, "user": ROOT.user, "password": ROOT.password}
+    login = secret_for(MEMBER, ROOT)
     kube.create("secrets", object_of("Secret", "source", stringData=login))
     opened["move to another site"] = log_in(SourceServer.read(kube, "source").credentials)
     monkeypatch.setenv(own_pod.VARIABLES["namespace"], "other")
@@ -346,7 +347,7 @@ def test_holder_with_our_account_is_waited_for(shop, sessions, log_in):
 @pytest.mark.variation
 def test_move_ends_only_its_own_dead_sessions_on_the_source(shop, kube, enter_pod, log_in):
     def source(secret):
-        values = {"host": MEMBER, "user": ROOT.user, "password": ROOT.password}
+        values = secret_for(MEMBER, ROOT)
         kube.create("secrets", object_of("Secret", secret, stringData=values))
         return SourceServer.read(kube, secret)
 

@@ -1,4 +1,4 @@
-"""Tests of mysql-tls-verify in the steps that create clusters, use another account or check several clusters."""
+"""Tests of the verification of certificates in the steps that use another account or check several clusters."""
 
 from __future__ import annotations
 
@@ -9,32 +9,19 @@ from typing import Any
 
 import pytest
 
-from steps.backups.scratch.cluster import create_or_resume
 from steps.clients.mysql.connection import SERVER_PORT, session
-from steps.clients.mysql.tls import SETTING, VARIABLE
 from steps.cluster.model.client import Kube
-from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.state.operator.accounts import account_for
 from steps.core.errors import Refused, StepError
 from steps.runbooks.archive_binlogs.step import create_account
 from steps.runbooks.check_all_clusters.step import check_all_clusters
-from steps.runbooks.deploy_cluster.step import create_or_update
 from steps.runbooks.incident_report.step import incident_report
-from tests.help.backups.scratch import order
-from tests.help.drills.journal import make_book
 from tests.help.mysql.group import Server
 from tests.help.mysql.tls import Present, cipher, credentials_for, issued
 from tests.help.mysql.tls import present as present  # Imported as a pytest fixture.
-from workflows.building.containers import container
 
 pytestmark = pytest.mark.usefixtures("present")
-
-
-def test_steps_get_the_setting_from_the_config_map() -> None:
-    (variable,) = (each for each in container(check_all_clusters).env if each.name == VARIABLE)
-    source = variable.value_from.config_map_key_ref
-    assert (source.name, source.key, source.optional) == ("tiphys-settings", "mysql-tls-verify", True)
 
 
 def test_archiver_account_verifies_the_server(server: Server, kube: Kube, present: Present) -> None:
@@ -48,25 +35,13 @@ def test_archiver_account_verifies_the_server(server: Server, kube: Kube, presen
         cipher(server, account)
 
 
-def test_self_signed_cluster_is_not_created(kube: Kube) -> None:
-    with pytest.raises(Refused, match="self-signed"):
-        create_or_update(kube, "new", ClusterRequest(1, 0))
-    assert kube.find("innodbclusters", "new") is None and kube.find("secrets", "new-root") is None
-
-
-def test_scratch_cluster_is_created_with_a_ca(kube: Kube) -> None:
-    make_book(kube)
-    cluster = create_or_resume(kube, order(workflow="verify-1"), "verify-1")
-    assert root_credentials(kube, cluster).trust.secret == cluster["spec"]["secretName"]
-
-
 def test_unverifiable_cluster_does_not_stop_the_check_of_the_others(
     kube: Kube, present: Present, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
     present(issued())
     cluster = new_cluster("a-first", ClusterRequest(1, 0))
-    cluster["spec"]["secretName"] = "demo-secret"
+    cluster["spec"] |= {"secretName": "demo-secret", "tlsUseSelfSigned": False, "tlsCASecretName": "demo-secret"}
     kube.create("innodbclusters", cluster)
     with pytest.raises(StepError):
         check_all_clusters.function("tiphys")
@@ -99,18 +74,17 @@ def incident(kube: Kube, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cal
 def test_incident_report_queries_a_verified_server(present: Present, incident: Callable[[], dict[str, Any]]) -> None:
     present(issued())
     report = incident()
-    assert (report["primary"], report["online"]) == ("demo-0", 1) and SETTING not in json.dumps(report)
+    assert (report["primary"], report["online"]) == ("demo-0", 1) and "not verified" not in json.dumps(report)
 
 
 @pytest.mark.variation
 @pytest.mark.parametrize(
     ("spec", "advice"),
     [
-        ({}, "the certificate of demo-0 was rejected"),
-        ({"tlsUseSelfSigned": True}, "demo is configured for self-signed certificates"),
-        ({"tlsCASecretName": "absent"}, "Secret absent, which must contain the CA of demo, does not exist"),
+        ({}, "The certificate of demo-0 could not be verified"),
+        ({"tlsCASecretName": "demo-secret"}, "Secret demo-secret must contain the CA of demo"),
     ],
-    ids=["another CA", "self-signed", "no CA"],
+    ids=["another CA", "invalid CA"],
 )
 def test_incident_report_says_that_verification_prevented_its_queries(
     kube: Kube,
@@ -127,7 +101,7 @@ def test_incident_report_says_that_verification_prevented_its_queries(
     finally:
         kube.patch("innodbclusters", "demo", {"spec": dict.fromkeys(spec)})
     assert report["cause"] == "unknown" and "did not report ONLINE" not in report["summary"]
-    assert SETTING in report["summary"] and "state of the group is unknown" in report["summary"]
+    assert "verification of certificates" in report["summary"] and "state of the group is unknown" in report["summary"]
     assert advice in report["advice"] and "once the servers respond" not in report["advice"]
     assert [member["state"] for member in report["members"]] == ["not verified"]
     assert "root account could not be read" not in json.dumps(report)

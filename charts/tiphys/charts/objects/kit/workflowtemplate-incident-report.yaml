@@ -116,12 +116,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -382,12 +376,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -480,12 +468,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -567,12 +549,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:

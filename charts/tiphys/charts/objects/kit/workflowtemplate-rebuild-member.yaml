@@ -108,12 +108,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -236,12 +230,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -362,12 +350,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -548,12 +530,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -682,12 +658,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -769,12 +739,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:

@@ -133,12 +133,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -269,12 +263,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -359,12 +347,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -571,12 +553,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:
@@ -661,12 +637,6 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
             value: "0.10.0"
-          - name: TIPHYS_MYSQL_TLS_VERIFY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: mysql-tls-verify
-                optional: true
           - name: TIPHYS_POD_NAMESPACE
             valueFrom:
               fieldRef:

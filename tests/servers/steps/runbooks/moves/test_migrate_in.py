@@ -1,10 +1,10 @@
 """Tests of migrate-in with a real source and a group of one."""
 
 import re
+import shlex
 import subprocess
 import threading
 from contextlib import ExitStack
-from types import SimpleNamespace
 
 import pytest
 
@@ -12,7 +12,6 @@ from steps.backups.dumping import dump
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.mysql import driver
 from steps.clients.mysql.connection import Credentials, query, session
-from steps.cluster.model.client import Kube
 from steps.cluster.state.facts.values import Volume
 from steps.cluster.state.move_channel import FOR_CHANNEL
 from steps.core import advice
@@ -23,6 +22,8 @@ from steps.migration.source import Schemas, SourceServer
 from steps.runbooks.migrate_in import preflight, step
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.moving_shop import open_shop, repeating, restart, source_server, sql
+from tests.help.mysql.tls import issued, write_files
+from tests.help.programs.needed_programs import require
 from tests.help.runbooks.move_cures import run_printed
 from tests.help.runbooks.moves import call, can_write, compare, follow, kill_after, migrate, switch
 from tests.help.suite.selection import soak_but
@@ -365,11 +366,7 @@ def test_runbooks_that_would_disturb_the_move_refuse(sides):
 
 
 @pytest.mark.variation
-def test_certificate_and_name_are_verified_by_the_step_and_by_the_channel(sides, tmp_path, monkeypatch, request):
-    def execute(_kube, _pod, _container, command, stdin="", **_):
-        done = subprocess.run(command, input=stdin, capture_output=True, text=True)
-        return SimpleNamespace(exit_code=done.returncode, stdout=done.stdout, stderr=done.stderr)
-
+def test_certificate_and_name_are_verified_by_the_step_and_by_the_channel(sides, tmp_path):
     def present(address):
         """Give the source a new self-signed certificate, and return it."""
         certificate, key = tmp_path / "tls.crt", tmp_path / "tls.key"
@@ -379,7 +376,6 @@ def test_certificate_and_name_are_verified_by_the_step_and_by_the_channel(sides,
         sql(sides.source, f"SET GLOBAL {files}", "ALTER INSTANCE RELOAD TLS")
         return certificate.read_text()
 
-    monkeypatch.setattr(Kube, "execute", execute)
     sides.set_secret(**{"ca.crt": present("127.0.0.2")})
     with pytest.raises(Refused, match=r"mismatch.*ca.crt in Secret old"):
         migrate()
@@ -387,18 +383,44 @@ def test_certificate_and_name_are_verified_by_the_step_and_by_the_channel(sides,
     with pytest.raises(Refused, match="cannot be verified"):
         migrate()
     sides.set_secret(**{"ca.crt": authority})
-    assert "verified" not in migrate(dry_run=True).summary and migrate().verdict == "following"
+    assert migrate().verdict == "following"
     restart(sides.source)  # It now has its original certificate.
     eventually(lambda: "cannot connect (error 2026)" in sides.finding().seen, "the channel to reject it")
 
 
 @pytest.mark.variation
-def test_source_without_tls_is_copied_and_followed(sides, request):
+def test_source_without_tls_is_refused(sides, request):
     request.addfinalizer(lambda: restart(sides.source))
     sql(sides.source, "SET GLOBAL tls_version = ''", "ALTER INSTANCE RELOAD TLS NO ROLLBACK ON ERROR")
-    assert "offers no TLS" in migrate(dry_run=True).summary and migrate().verdict == "following"
-    sql(sides.source, "INSERT INTO shop.fixed VALUES (3, 3)")
-    eventually(lambda: sql(sides.target, "SELECT value FROM shop.fixed WHERE id = 3") == [(3,)], "the row to arrive")
+    with pytest.raises(Refused, match="offers no TLS"):
+        migrate(dry_run=True)
+
+
+@pytest.mark.variation
+def test_printed_fingerprint_is_verified_by_the_step_and_its_ca_by_the_channel(sides, tmp_path, request):
+    def present(keys):
+        files = "ssl_ca = '{}', GLOBAL ssl_cert = '{}', GLOBAL ssl_key = '{}'".format(*write_files(tmp_path, keys))
+        sql(sides.source, f"SET GLOBAL {files}", "ALTER INSTANCE RELOAD TLS")
+
+    request.addfinalizer(lambda: restart(sides.source))
+    present(issued())
+    # The password is wrong, so the error would be about the login if one were attempted.
+    for fingerprint, problem in (("ab" * 32, "has another fingerprint"), ("", "has neither ca.crt nor fingerprint")):
+        sides.set_secret(fingerprint=fingerprint, password="wrong")
+        with pytest.raises(Refused, match=problem) as refused:
+            migrate()
+    openssl, patch = re.search("`(openssl .*)`.*(kubectl .*')", str(refused.value)).groups()
+    (tmp_path / "server-cert.pem").write_text(issued()["tls.crt"])
+    printed = subprocess.run(openssl.split(), cwd=tmp_path, check=True, capture_output=True, text=True).stdout
+    assert printed.partition("=")[2].strip() in patch
+    sides.set_secret(fingerprint="")
+    subprocess.run([require("kubectl"), *shlex.split(patch)[1:]], check=True)
+    migrate(dry_run=True)
+
+    sides.set_secret(fingerprint=printed)
+    assert migrate().verdict == "following"
+    restart(sides.source)  # It now has its original certificate, from another CA.
+    eventually(lambda: "cannot connect (error 2026)" in sides.finding().seen, "the channel to reject it")
 
 
 @pytest.mark.variation

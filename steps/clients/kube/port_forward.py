@@ -12,24 +12,25 @@ import ssl
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import Any
-
-from websocket import ABNF, WebSocketException
-
-from tiphys.clients.cluster import Cluster
-from tiphys.errors import ToolError
+from typing import Any, Protocol
 
 LOOPBACK = "127.0.0.1"
 _DATA = b"\0"
 """The first byte of a message that contains data. A message that starts with 1 contains an error."""
+PROTOCOL = "v4.channel.k8s.io"
+
+
+class Forwarder(Protocol):
+    def open_port_forward(self, pod: str, port: int) -> Any:
+        """Return a WebSocket to a port of a pod, or raise the client's error."""
 
 
 @contextmanager
-def forward(api: Cluster, pod: str, port: int) -> Iterator[int]:
+def forward(api: Forwarder, pod: str, port: int) -> Iterator[int]:
     """Yield a port on `LOOPBACK`. Each connection to it is forwarded to `port` of the pod."""
 
     def accept(listener: socket.socket, websocket: Any) -> None:
-        with suppress(OSError, ToolError), listener:
+        with suppress(Exception), listener:  # The local client sees any failure as a closed connection.
             while True:
                 local = listener.accept()[0]
                 arguments = (local, websocket or api.open_port_forward(pod, port))
@@ -49,9 +50,12 @@ def forward(api: Cluster, pod: str, port: int) -> Iterator[int]:
 
 
 def _relay(local: socket.socket, websocket: Any) -> None:
-    """Copy data in both directions. The local client sees any failure as a closed connection."""
+    """Copy data in both directions, until either side closes or fails."""
+    from websocket import ABNF, WebSocketException
+
     remote, started = websocket.sock, False
     with suppress(OSError, WebSocketException), remote, local:
+        local.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         while True:
             is_buffered = isinstance(remote, ssl.SSLSocket) and remote.pending()
             if local in ([] if is_buffered else select.select([local, remote], [], [])[0]):

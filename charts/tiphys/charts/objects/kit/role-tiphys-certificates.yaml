@@ -1,0 +1,16 @@
+# Rendered by `tiphys render` from the source of manifests/base; do not change this file.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tiphys-certificates
+  labels:
+    app.kubernetes.io/part-of: tiphys
+  namespace: '@NAMESPACE@'
+rules:
+  - apiGroups:
+      - ''
+    resources:
+      - pods/portforward
+    verbs:
+      - get
+      - create
