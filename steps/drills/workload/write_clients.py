@@ -251,7 +251,8 @@ class Client(threading.Thread):
         connection = connect(
             endpoint.host,
             endpoint.port,
-            endpoint.credentials,
+            # A Router denies correct passwords during a switch, and reading the Secret would delay the next attempt.
+            replace(endpoint.credentials, renew=None),
             timeout=CONNECT_SECONDS,
             read_timeout=ANSWER_SECONDS,
         )
