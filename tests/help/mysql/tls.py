@@ -13,7 +13,8 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, query, session
-from steps.cluster.model import pod_certificates
+from steps.clients.mysql.tls import AnyCertificate
+from steps.cluster.model import credentials, pod_certificates
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.resource import Cluster
@@ -27,13 +28,13 @@ Present = Callable[[dict[str, str] | None], None]
 
 
 @functools.cache
-def issued(name: str = f"*.{SERVICE}", subject: str = "demo") -> dict[str, str]:
+def issued(name: str = f"*.{SERVICE}", subject: str = "demo", days: int = 1) -> dict[str, str]:
     """Return the files of a new CA and of a certificate for the DNS name."""
     ca_key, key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
     issuer, names = f"{subject}-ca", x509.SubjectAlternativeName([x509.DNSName(name)])
     files = {
-        "ca.pem": certificate(issuer, issuer, ca_key, ca_key, (x509.BasicConstraints(True, None), True)),
-        "tls.crt": certificate(subject, issuer, key, ca_key, (names, False)),
+        "ca.pem": certificate(issuer, issuer, ca_key, ca_key, (x509.BasicConstraints(True, None), True), days=days),
+        "tls.crt": certificate(subject, issuer, key, ca_key, (names, False), days=days),
         "tls.key": key.private_bytes(PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()),
     }
     return {file: content.decode() for file, content in files.items()}
@@ -50,6 +51,13 @@ def write_files(folder: Path, keys: dict[str, str] | None) -> list[Path]:
 def forget_certificates() -> None:
     """Make this process as ignorant as a new step."""
     pod_certificates._knowledge_of.cache_clear()
+
+
+@pytest.fixture
+def any_certificate(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Accept every server, for a test whose fake of Kubernetes has neither a CA nor port forwards."""
+    for name in ("authority_of", "PodCertificates", "ClusterTrust"):
+        monkeypatch.setattr(credentials, name, lambda *_: AnyCertificate())
 
 
 @pytest.fixture
@@ -80,6 +88,6 @@ def credentials_for(kube: Kube, **spec: Any) -> Credentials:
     return root_credentials(kube, Cluster({**cluster, "spec": {**cluster.spec, **spec}}))
 
 
-def cipher(server: Server, credentials: Credentials, **options: Any) -> str:
-    with session(server.address, SERVER_PORT, credentials, **options) as connection:
+def cipher(server: Server, login: Credentials, **options: Any) -> str:
+    with session(server.address, SERVER_PORT, login, **options) as connection:
         return str(query(connection, "SHOW SESSION STATUS LIKE 'Ssl_cipher'")[0][1])

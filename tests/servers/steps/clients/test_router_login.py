@@ -1,58 +1,28 @@
 """Tests logins through a real Router that terminates TLS and checks accounts, as a bootstrapped one does."""
 
-import os
-import subprocess
 from contextlib import contextmanager
 
 import pytest
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
-from steps.cluster.model.spec import scratch_tls
 from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
 from steps.core.errors import StepError
 from steps.core.threads import start_daemon
 from tests.help.cluster.group_cluster import run
 from tests.help.mysql.group import ROOT
-from tests.help.mysql.router import listens
+from tests.help.mysql.real_router import real_router
 from tests.help.mysql.sessions import assert_longest_attributes_arrive, busy_schema
 from tests.help.waiting import eventually
-from tiphys.local.mysql.packages import find
 
 pytestmark = pytest.mark.variation
-
-CONFIGURATION = """\
-[DEFAULT]
-logging_folder=
-{plugins}
-[routing]
-bind_address={address}
-bind_port={port}
-destinations={address}:3306
-routing_strategy=first-available
-client_ssl_mode=PREFERRED
-client_ssl_cert={folder}/tls.crt
-client_ssl_key={folder}/tls.key
-server_ssl_mode=PREFERRED
-router_require_enforce=1
-"""
 
 
 @pytest.fixture
 def router(group, tmp_path):
     """Yield the address of a Router in front of the primary."""
-    mysql, address = find(), group[0].address
-    for name, text in scratch_tls.issue("router", ["router"]).items():
-        (tmp_path / name).write_text(text)
-    plugins = f"plugin_folder={mysql.router_plugin_dir}" if mysql.router_plugin_dir else ""
-    path = tmp_path / "router.conf"
-    path.write_text(CONFIGURATION.format(plugins=plugins, address=address, port=ROUTER_RW_PORT, folder=tmp_path))
-    command = mysql.command("mysqlrouter", "--config", str(path))
-    with subprocess.Popen(command, env=os.environ | mysql.environment) as process:
-        try:
-            eventually(lambda: listens(address))
-            yield address
-        finally:
-            process.kill()
+    address = group[0].address
+    with real_router(tmp_path, address, address, "router", "router_require_enforce=1"):
+        yield address
 
 
 @contextmanager

@@ -1,9 +1,7 @@
 """Tests of the verification of self-signed servers and of Routers, with a real server, Router and API server."""
 
-import os
 import socket
 import struct
-import subprocess
 import threading
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
@@ -24,13 +22,12 @@ from steps.drills.workload.write_clients import Endpoint, WorkloadClients
 from tests.help.cluster.group_cluster import make_pod
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT
-from tests.help.mysql.router import listens
+from tests.help.mysql.real_router import real_router
 from tests.help.mysql.tls import cipher, credentials_for, forget_certificates, issued, write_files
 from tests.help.mysql.tls import present as present  # Imported as a pytest fixture.
 from tests.help.waiting import eventually
 from tiphys.local.api.errors import ApiError
 from tiphys.local.apiserver import server as api_server
-from tiphys.local.mysql import packages
 
 pytestmark = pytest.mark.usefixtures("present")
 OTHER = f"{own_subnet(86)}.22"
@@ -95,25 +92,8 @@ def other_program(folder):
         listener.shutdown(socket.SHUT_RDWR)
 
 
-@contextmanager
-def real_router(folder, server, subject):
-    """Run a Router at `OTHER` that ends TLS with its own certificate, as the operator's does."""
-    mysql = packages.find()
-    _, certificate, key = write_files(folder, issued("router", subject))
-    settings = [
-        *("[DEFAULT]", "logging_folder=", f"plugin_folder={mysql.router_plugin_dir}", "max_connect_errors=3"),
-        *("client_ssl_mode=PREFERRED", f"client_ssl_cert={certificate}", f"client_ssl_key={key}"),
-        *("[routing]", f"bind_address={OTHER}", f"bind_port={ROUTER_RW_PORT}", f"destinations={server.address}"),
-        "routing_strategy=first-available",
-    ]
-    (folder / "router.conf").write_text("\n".join(settings) + "\n")
-    command = mysql.command("mysqlrouter", "--config", str(folder / "router.conf"))
-    with subprocess.Popen(command, env=os.environ | mysql.environment) as process:
-        try:
-            eventually(lambda: listens(OTHER))
-            yield
-        finally:
-            process.kill()
+def strict_router(folder, server, subject):
+    return real_router(folder, OTHER, server.address, subject, "max_connect_errors=3")
 
 
 def through_router(credentials):
@@ -204,7 +184,7 @@ def test_full_server_is_verified_with_only_its_reserved_connection(server, root)
 @pytest.mark.variation
 def test_router_is_verified_also_after_it_is_replaced_and_never_blocks_the_lookups(server, kube, tmp_path):
     root = credentials_for(kube)  # The cluster has a CA, but the Routers' certificates are not from it.
-    with real_router(tmp_path, server, "first"):
+    with strict_router(tmp_path, server, "first"):
         with pytest.raises(UnverifiedPeer, match="no pod of demo has it"):
             require_verified_router(OTHER, root)
         with pod(kube, "demo-router-a", OTHER, "mysqlrouter"):
@@ -214,7 +194,7 @@ def test_router_is_verified_also_after_it_is_replaced_and_never_blocks_the_looku
                     pass
             root = credentials_for(kube)
             assert through_router(root)
-    with real_router(tmp_path, server, "second"), pod(kube, "demo-router-b", OTHER, "mysqlrouter"):
+    with strict_router(tmp_path, server, "second"), pod(kube, "demo-router-b", OTHER, "mysqlrouter"):
         assert through_router(root)
 
 
@@ -225,7 +205,7 @@ def test_test_clients_get_a_new_routers_certificate_without_a_forward_of_their_o
     clients = WorkloadClients("run", Endpoint(OTHER, 1, root), None, Clock(), interval=0.1, writers=1, readers=0)
     clients.start()
     try:
-        with real_router(tmp_path, server, "new"), pod(kube, "demo-router-a", OTHER, "mysqlrouter"):
+        with strict_router(tmp_path, server, "new"), pod(kube, "demo-router-a", OTHER, "mysqlrouter"):
             uid = kube.get("pods", "demo-router-a")["metadata"]["uid"]
             eventually(lambda: uid in root.trust.pods._known.pods)
             assert through_router(root)

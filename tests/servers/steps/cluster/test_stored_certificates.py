@@ -1,24 +1,20 @@
 """Tests of the checks of the certificates in a cluster's Secrets, with a real server."""
 
-from datetime import timedelta
-
 import pytest
 
-from steps.clients.mysql.tls import VARIABLE
 from steps.cluster.health.certificates import check_certificates
-from steps.cluster.model.spec import scratch_tls
 from steps.cluster.state.facts.read_servers import read_servers
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import ROOT
+from tests.help.mysql.tls import issued
 from tests.help.mysql.tls import present as present  # Imported as a pytest fixture.
 
 pytestmark = pytest.mark.variation
 
 
-def test_expiry_and_a_missed_reload_are_reported(present, server, kube, monkeypatch):
+def test_expiry_and_a_missed_reload_are_reported(present, server, kube):
     def issue(days):
-        monkeypatch.setattr(scratch_tls, "LIFETIME", timedelta(days=days))
-        return scratch_tls.issue(f"for-{days}", ["demo"])
+        return issued("demo", f"for-{days}", days)
 
     def store(name, keys):
         if kube.find("secrets", name):
@@ -29,7 +25,6 @@ def test_expiry_and_a_missed_reload_are_reported(present, server, kube, monkeypa
         found = check_certificates(kube, kube.cluster("demo"), read_servers({"demo-0": server.address}, ROOT, 30))
         return [(each.severity, each.seen.partition(" is valid")[0]) for each in found]
 
-    monkeypatch.delenv(VARIABLE)
     kube.patch_cluster("demo", {"spec": {"router": {"instances": 1}}})
     old, new = issue(20), issue(400)
     present(old)

@@ -16,6 +16,7 @@ from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.verification import verify
 from steps.drills.workload.write_clients import ClientHistory, ClientRecord
 from tests.help.mysql.group import MEMBER, ROOT, Server
+from tests.help.mysql.tls import any_certificate as any_certificate  # Imported as a pytest fixture.
 
 
 class Record(ClientHistory):
@@ -23,6 +24,9 @@ class Record(ClientHistory):
 
     run, cluster = "run-1", "demo"
     clients = [ClientRecord(0, "write", [Attempt(n, 0.0, 0.1, Outcome.ACKNOWLEDGED, 0, "s") for n in (0, 1, 2)])]
+
+
+pytestmark = pytest.mark.usefixtures("any_certificate")
 
 
 class OneServer:
