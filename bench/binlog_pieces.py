@@ -56,7 +56,7 @@ def measure(cluster: Archived, backed_up: str, delay: float) -> dict[str, float]
     with delayed(cluster.bucket, delay) as requests:
         slow = timed(recover, cluster, backed_up)
         count, started = len(requests), time.monotonic()
-        assert next(ArchiveFeed(plan, None, ROOT.user)(applied))
+        assert next(ArchiveFeed(plan, None, ROOT.user, script=None)(applied))
         resumed = time.monotonic() - started
     return {
         "seconds": plain,

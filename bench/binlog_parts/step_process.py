@@ -35,7 +35,7 @@ MAX_LAG_SECONDS = 10
 def run_archiver(job: dict[str, Any], bucket: Bucket, root: Credentials) -> None:
     account = account_for(root, "uid")
     history = history_of(Cluster(job["resource"]), job["group"], root.user)
-    archive = open_history(bucket, history, read_logs(job["addresses"], account))
+    archive = open_history(bucket, history, read_logs(job["addresses"], account), restored="", credentials=None)
     monitor = Monitor(lambda: job["addresses"], account, job["group"])
     archiver = Archiver(archive, monitor, account, None, MAX_LAG_SECONDS)
     wanted = GtidSet.parse(job["gtids"])

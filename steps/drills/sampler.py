@@ -111,9 +111,7 @@ class PodSampler(threading.Thread):
         failures: Number of failed attempts to read the pods.
     """
 
-    def __init__(
-        self, kube: Kube, cluster: str, clock: Clock, serves: Callable[[str], bool] = lambda address: True
-    ) -> None:
+    def __init__(self, kube: Kube, cluster: str, clock: Clock, serves: Callable[[str], bool]) -> None:
         super().__init__(name="sampler-pods", daemon=True)
         self._kube, self._cluster, self._clock, self._serves = kube, cluster, clock, serves
         self._serving: set[tuple[str, str]] = set()

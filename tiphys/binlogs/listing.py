@@ -73,7 +73,7 @@ def list_lines(shortlist: Shortlist, window: Window, tables: Sequence[str]) -> I
             yield "--column, --unusual, a shorter --window or a higher --limit."
 
 
-def restore_lines(shortlist: Shortlist, cluster: str, options: str, program: str = "tiphys") -> Iterator[str]:
+def restore_lines(shortlist: Shortlist, cluster: str, options: str, program: str) -> Iterator[str]:
     """Yield instructions for restoring to just before a transaction. `options` selects the Kubernetes cluster."""
     shown = shortlist.result()[0]
     gtid = shown[0].gtid if len(shown) == 1 else "GTID"

@@ -47,6 +47,7 @@ class RowSearch:
     """
 
     wanted: ChangeFilter
+    columns: Sequence[str]
     keys: Sequence[str] = ()
     limit: int = 0
     rows: list[ShownRow] = field(default_factory=list)
@@ -55,7 +56,6 @@ class RowSearch:
     unchecked: dict[Name, str] = field(default_factory=dict)
     _layouts: dict[bytes, tuple[Layout, _Filters | None]] = field(default_factory=dict)
     _current: tuple[LayoutFinder, Place] | None = None
-    columns: Sequence[str] = ()
     found_columns: set[str] = field(default_factory=set)
 
     def begin(self, find: LayoutFinder, place: Place) -> None:

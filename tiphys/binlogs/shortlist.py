@@ -72,9 +72,9 @@ class Shortlist:
         self,
         limit: int,
         moment: datetime,
-        tables: Sequence[str] = (),
-        kinds: frozenset[str] = frozenset(),
-        only_unusual: bool = False,
+        tables: Sequence[str],
+        kinds: frozenset[str],
+        only_unusual: bool,
     ) -> None:
         self._limit, self._moment, self.only_unusual = limit, moment, only_unusual
         self._filter, self._hides_heartbeats = ChangeFilter(tables, kinds), not tables

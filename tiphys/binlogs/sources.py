@@ -43,7 +43,7 @@ MAX_LAG = timedelta(minutes=1)
 
 @contextmanager
 def open_sources(
-    api: Cluster, name: str, endpoint: str | None, live: LiveServer | None, location: Location | None = None
+    api: Cluster, name: str, endpoint: str | None, live: LiveServer | None, location: Location | None
 ) -> Iterator[Sources]:
     """Yield the sources of a cluster's transactions. Raise ToolError if neither of them can be read."""
     if location and location.parameters:

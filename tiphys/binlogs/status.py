@@ -53,7 +53,7 @@ def as_stored(
 
 
 def backup_spans(
-    bucket: Bucket, backups: Sequence[Backup], keys: Mapping[str, UsableKeys | None] | None = None
+    bucket: Bucket, backups: Sequence[Backup], keys: Mapping[str, UsableKeys | None] | None
 ) -> tuple[dict[str, Span], list[str]]:
     """Return the recoverable periods by backup name, and the errors from unreadable binlog histories.
 

@@ -381,7 +381,7 @@ def _row_search(
             raise click.UsageError(f"--table={table} is incomplete: use SCHEMA.TABLE, 'SCHEMA.*' or '*.TABLE'")
     # A comma separates names, unless it may be part of a value.
     columns = [part for text in columns for part in ([text] if "=" in text else text.split(","))]
-    return RowSearch(ChangeFilter(tables, parse_kinds(kinds)), keys, limit, columns=columns)
+    return RowSearch(ChangeFilter(tables, parse_kinds(kinds)), keys=keys, limit=limit, columns=columns)
 
 
 def _require_columns(rows: RowSearch) -> None:

@@ -32,9 +32,7 @@ _CHECKS = ("check-cluster", "check-all-clusters-once")
 _DRILLS = ("failover-drill", "node-drain-drill")
 
 
-def health_of(
-    cluster: Object, runs: Sequence[Object], now: datetime, may_read_bucket: bool = True
-) -> tuple[Result, str]:
+def health_of(cluster: Object, runs: Sequence[Object], now: datetime, may_read_bucket: bool) -> tuple[Result, str]:
     """Return a cluster's health and an explanatory note.
 
     The health is the worse of two values: the result of the last health check, and the operator's current status.

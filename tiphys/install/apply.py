@@ -83,7 +83,7 @@ def write_parent(
     live: Object | None,
     kinds: Iterable[applyset.GroupKind],
     remembered: dict[str, str],
-    namespaces: Iterable[str] = (),
+    namespaces: Iterable[str],
 ) -> None:
     """Write the ApplySet parent if it is missing or out of date."""
     desired = applyset.parent(kube.namespace, kinds, remembered, namespaces)

@@ -141,7 +141,7 @@ def generated_secrets(objects: list[Object]) -> list[Object]:
     return list(generated.values())
 
 
-def s3_objects(s3: S3, own_repository: bool = False) -> list[Object]:
+def s3_objects(s3: S3, own_repository: bool) -> list[Object]:
     """Return the S3 Secret for the steps, and the ConfigMap for Argo's artifact repository.
 
     Args:

@@ -31,7 +31,7 @@ def decisions(
     clusters: Sequence[Object],
     namespace: str,
     read: Mapping[str, Sequence[str]],
-    bucket: Bucket | None = None,
+    bucket: Bucket | None,
 ) -> dict[str, Decision]:
     """Return the decision that prune-backups would make for each backup, using each cluster's retention rules.
 
@@ -193,9 +193,9 @@ def page(
     decision: Decision,
     at: datetime,
     bucket: str,
-    prefix: str = "",
-    namespace: str = "",
-    location: Mapping[str, str] | None = None,
+    prefix: str,
+    namespace: str,
+    location: Mapping[str, str] | None,
 ) -> list[str]:
     """Return the lines that `tiphys backups show` prints. `location` has the parameters that find the backup."""
     selection = {"backup": backup.name, **(location or {})}

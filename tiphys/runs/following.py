@@ -176,7 +176,7 @@ class EscapingConsole(Console):
 class LiveTree:
     """Displays a run as a continuously updated tree on the terminal."""
 
-    def __init__(self, verbose: bool = True) -> None:
+    def __init__(self, verbose: bool) -> None:
         self._verbose = verbose
         self._console = EscapingConsole(file=unescaped(sys.stderr))
         self._live = Live(console=self._console, refresh_per_second=8, transient=False)
@@ -197,9 +197,9 @@ class LiveTree:
 def tree(
     workflow: Object,
     lines: Mapping[str, str],
-    width: int = 80,
-    messages: Mapping[str, str] | None = None,
-    verbose: bool = True,
+    width: int,
+    messages: Mapping[str, str] | None,
+    verbose: bool,
 ) -> Tree:
     """Return a tree with each step's icon, name, duration and message, and each running step's latest log message."""
     name, line_width = workflow["metadata"]["name"], max(width - 1, 20)
@@ -244,7 +244,7 @@ def label(row: Row) -> Text:
 class ChangeLines:
     """Prints to stderr each state change of a step or, unless `verbose`, only how it ends and what it waits for."""
 
-    def __init__(self, verbose: bool = True) -> None:
+    def __init__(self, verbose: bool) -> None:
         self._verbose = verbose
         self._states: dict[str, tuple[Any, ...]] = {}
         self._pending: set[tuple[str, str]] = set()

@@ -97,7 +97,7 @@ def in_width(text: str) -> list[str]:
 
 
 def run_rows(
-    workflows: Sequence[Object], limit: int, now: datetime | None = None, waits: Mapping[str, str] | None = None
+    workflows: Sequence[Object], limit: int, waits: Mapping[str, str] | None, now: datetime | None = None
 ) -> list[dict[str, str]]:
     """Return table rows for up to `limit` runs, newest first. Ages are relative to `now`.
 

@@ -31,7 +31,7 @@ class WebhookResponse:
     duplicate: bool
 
 
-def read_token(cluster: Cluster, secret: str = _TOKEN_SECRET, scope: str | None = None) -> str:
+def read_token(cluster: Cluster, secret: str, scope: str | None) -> str:
     """Return the token of `scope` if it has its own, and otherwise the webhook's common token.
 
     It is read from the Secret `secret` in the team's namespace. The fallback is the namespace of the shared event bus.

@@ -51,10 +51,10 @@ class MemberLog:
     executed: GtidSet
     purged: GtidSet
     encrypted: bool = False
-    server_id: int = 0
-    view: str = ""
-    queued: int = 0
-    owned: GtidSet = GtidSet()
+    server_id: int
+    view: str
+    queued: int
+    owned: GtidSet
 
 
 def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[MemberLog]:

@@ -244,7 +244,7 @@ def schema_files(
     enabled: frozenset[str],
     *,
     multifile: bool,
-    disabled: frozenset[str] = frozenset(),
+    disabled: frozenset[str],
 ) -> dict[str, str]:
     """Return the content of a schema's SQL files, by file name suffix.
 

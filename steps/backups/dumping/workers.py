@@ -37,7 +37,7 @@ class TableTask:
     base: str
     rows: int
     row_bytes: int
-    is_transactional: bool = False
+    is_transactional: bool
 
     @property
     def weight(self) -> int:

@@ -94,9 +94,7 @@ def split_definition(sql: str, referenced: Collection[str] = ()) -> SplitDefinit
 class DeferredIndexes:
     """Decides which indexes to defer, that is, to add only after a table's rows are loaded."""
 
-    def __init__(
-        self, plan: RestorePlan, *, smallest: int = MIN_BYTES, sort_room: Callable[[], int] = lambda: 0
-    ) -> None:
+    def __init__(self, plan: RestorePlan, *, smallest: int = MIN_BYTES, sort_room: Callable[[], int]) -> None:
         self._referenced: dict[tuple[str, str], set[str]] = {}
         self._smallest, self._sort_room = smallest, cache(sort_room)
         for table in plan.tables:

@@ -249,8 +249,8 @@ def load_chunk(
     statement: LoadStatements,
     limit: int,
     advance: Callable[[int], None],
-    is_alone: IsAlone = never_alone,
-    missing: MissingObjects | None = None,
+    is_alone: IsAlone,
+    missing: MissingObjects | None,
 ) -> None:
     """Load the remaining rows of one chunk, in as many transactions as necessary.
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format import layout
@@ -32,9 +32,9 @@ class LoadStatements:
     """
 
     strict: str
-    counting: str = ""
-    computed: frozenset[str] = frozenset()
-    json_columns: Mapping[int, str] = field(default_factory=dict)
+    counting: str
+    computed: frozenset[str]
+    json_columns: Mapping[int, str]
 
 
 def load_statements_for(table: TablePlan, *, typed: bool = False) -> LoadStatements:

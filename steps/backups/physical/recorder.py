@@ -95,7 +95,7 @@ class Recorder:
         store: Store,
         connections: int,
         advance: Callable[[int, int], None],
-        new_encoder: Callable[[int], BlockEncoder] | None = None,
+        new_encoder: Callable[[int], BlockEncoder] | None,
     ) -> None:
         self._dial, self._store, self._connections, self._advance = dial, store, connections, advance
         self._new_encoder = new_encoder

@@ -42,7 +42,7 @@ class Ownership:
     bucket: Bucket
     catalog: Catalog
     namespace: str
-    cluster: str = ""
+    cluster: str
     adopt: Collection[str] = ()
     annotation: str | None = ""
 

@@ -65,7 +65,7 @@ def replay_around_conflicts(
     state: RecoveryState,
     script: Script | None,
     accept_missing: bool,
-    live_settings: Mapping[str, LiveValue] | None = None,
+    live_settings: Mapping[str, LiveValue] | None,
 ) -> tuple[dict[Gtid, list[str]], list[str]]:
     """Replay a recovery plan on a server that has loaded the plan's backup.
 

@@ -353,7 +353,9 @@ def _begin(
         log("accounts-skipped", accounts=accounts, because="the cluster has other schemas", schemas=unrelated)
         accounts = []
     staged = options.replace and not options.must_be_empty and bool(plan.schemas)
-    moves = displaced_tables.plan_moves(connection, plan.scope, existing, restore_id, keep_children, plan.coverage)
+    moves = displaced_tables.plan_moves(
+        connection, plan.scope, existing, restore_id, keep_children=keep_children, coverage=plan.coverage
+    )
     read_only = read_only_on_server(connection, [schema.name for schema in plan.schemas]) if staged else []
     state = restore_state.begin_restore(
         connection,

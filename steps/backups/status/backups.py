@@ -64,6 +64,8 @@ class BackupStatus:
     backups: bool
     production: bool
     age: timedelta
+    cluster: str = field(compare=False)
+    namespace: str = field(compare=False)
     newest: timedelta | None = None
     name: str = ""
     proven: timedelta | None = None
@@ -71,8 +73,6 @@ class BackupStatus:
     omitted: tuple[str, ...] = ()
     limit: timedelta = BACKUP_DUE
     at: datetime = field(default_factory=lambda: datetime.now(UTC), compare=False)
-    cluster: str = field(default="", compare=False)
-    namespace: str = field(default="", compare=False)
     base_problems: tuple[str, ...] = ()
     is_superseded: bool = False
     incomplete: tuple[str, ...] = ()

@@ -53,8 +53,8 @@ class BinlogStatus:
     backup: str = ""
     open_gaps: tuple[Gap, ...] = ()
     fork: Fork | None = None
-    clock_warning: str = ""
-    transactions: int = 0
+    clock_warning: str
+    transactions: int
 
     @property
     def stale(self) -> bool:
@@ -80,8 +80,8 @@ def read_binlog_status(
     backups: Sequence[Backup],
     now: datetime,
     *,
-    check_pieces: bool = False,
-    keys: UsableKeys | None = None,
+    check_pieces: bool,
+    keys: UsableKeys | None,
 ) -> BinlogStatus | None:
     """Return the state of a cluster's binlog archive, or None if it has no archive.
 

@@ -28,7 +28,7 @@ def last_backup_runs(kube: Kube) -> dict[str, Object]:
     return {arguments_of(run).get("cluster", ""): run for run in reversed(ended)}
 
 
-def check_last_backup(kube: Kube, cluster: Cluster, last_runs: dict[str, Object] | None = None) -> list[Finding]:
+def check_last_backup(kube: Kube, cluster: Cluster, last_runs: dict[str, Object] | None) -> list[Finding]:
     """Return a warning if the latest backup run of a cluster with scheduled backups has failed."""
     if cluster.labels.get(BACKUPS_LABEL) != "on":
         return []

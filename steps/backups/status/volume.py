@@ -27,7 +27,7 @@ def _has_volume() -> bool:
     return os.environ.get("S3_BUCKET") == gateway.NAME
 
 
-def check_backup_volume(cluster: str, backup_bytes: int = 0) -> list[Finding]:
+def check_backup_volume(cluster: str, backup_bytes: int) -> list[Finding]:
     """Check the volume's usage, and that it has room for another backup of `backup_bytes`."""
     if not _has_volume():
         return []

@@ -87,8 +87,8 @@ def plan_moves(
     scope: Scope,
     there: ExistingObjects,
     restore_id: str,
+    coverage: Coverage,
     keep_children: bool = False,
-    coverage: Coverage = COMPLETE,
 ) -> list[Move]:
     """Return the objects that a restore would replace, with the SQL to remove and recreate each. Nothing is changed.
 

@@ -66,7 +66,7 @@ def _compare(connection: Connection, old: Name, new: Name) -> tuple[str, str]:
 
 
 def comparison_sql(
-    old: Name, new: Name, key: list[str], common: list[str], pairs: Mapping[str, Pair] | None = None
+    old: Name, new: Name, key: list[str], common: list[str], pairs: Mapping[str, Pair] | None
 ) -> tuple[str, str, str]:
     """Return the SQL fragments that compare an old table with a new one.
 

@@ -133,7 +133,12 @@ class Swap:
         """Save the current definitions of the objects to be replaced, because they may have changed during the load."""
         existing = ExistingObjects(catalog.schemas, frozenset(filter(self._is_old, catalog.tables | catalog.views)))
         moves = displaced_tables.plan_moves(
-            connection, self._restore.scope, existing, self._restore.id, self._keep_children, self._plan.coverage
+            connection,
+            self._restore.scope,
+            existing,
+            self._restore.id,
+            keep_children=self._keep_children,
+            coverage=self._plan.coverage,
         )
         if self._keep_children or self._plan.coverage != COMPLETE:
             keys = swap_children.read_child_keys(connection, existing.tables)

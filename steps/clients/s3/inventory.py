@@ -34,7 +34,7 @@ class StoredObject:
     key: str
     size: int
     modified: datetime
-    etag: str = field(default="", compare=False)
+    etag: str = field(compare=False)
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ class OpenUpload:
     key: str
     id: str
     begun: datetime
-    is_dated: bool = True
+    is_dated: bool
 
 
 def list_objects(bucket: Bucket, prefix: str) -> list[StoredObject]:

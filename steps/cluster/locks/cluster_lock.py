@@ -117,7 +117,7 @@ def try_to_release(kube: Kube, cluster: str, workflow: str) -> None:
         log("lock-not-released", cluster=cluster, why=str(error))
 
 
-def locked_message(cluster: str, other: ClusterLock, namespace: str = "") -> str:
+def locked_message(cluster: str, other: ClusterLock, namespace: str) -> str:
     """Return the refusal message for a cluster that is locked by another run or is in multi-primary mode."""
     if other.operation == multi_primary.NAME:
         return multi_primary.locked_message(cluster, other.workflow, other.since, other.expires)

@@ -90,7 +90,7 @@ def rebuild_advice(cluster: str, pods: Sequence[str]) -> str:
     return f"Not ONLINE: {', '.join(pods)}. A check of {cluster} shows whether they need space, memory or a rebuild."
 
 
-def held_message(cluster: str, lock: ClusterLock, namespace: str = "") -> str:
+def held_message(cluster: str, lock: ClusterLock, namespace: str) -> str:
     """Return the refusal message for a cluster whose lock another run holds."""
     if lock.waiting_for:
         return (

@@ -136,8 +136,8 @@ class GuardEvent:
     has_scheduler: bool
     is_stalled: bool
     has_tags: bool
-    guards_group: bool = False
-    is_locked_out: bool = False
+    guards_group: bool
+    is_locked_out: bool
 
 
 def read_guard_event(member: Member, credentials: Credentials, timeout: float = _TIMEOUT_SECONDS) -> GuardEvent:

@@ -39,8 +39,8 @@ class Verdict:
     outcome: Outcome
     sentence: str
     reasons: tuple[str, ...]
-    warning: str = ""
-    app_failure: str = ""
+    warning: str
+    app_failure: str
 
 
 def judge(  # noqa: C901

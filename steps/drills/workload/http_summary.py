@@ -64,8 +64,8 @@ class HttpAvailability:
     first_error: Request | None
     slowest: float
     spans: dict[str, Span]
-    is_down: bool = False
-    resolution: float = 0.0
+    is_down: bool
+    resolution: float
 
     def sentence(self) -> str:
         """Summarize the application's availability in one sentence."""

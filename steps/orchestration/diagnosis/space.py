@@ -34,7 +34,7 @@ def with_remedies(kube: Kube, cluster: Cluster, credentials: Credentials, volume
     return result
 
 
-def remedy(cluster: str, volume: Volume, state: Survey, namespace: str = "") -> str:
+def remedy(cluster: str, volume: Volume, state: Survey, namespace: str) -> str:
     """Return `space_advice` as text."""
     return " ".join(f"{each.reason} `{each.command(namespace)}`" for each in space_advice(cluster, volume, state))
 

@@ -52,7 +52,7 @@ class CheckedCluster:
 
     inspection: Inspection
     findings: list[Finding]
-    namespace: str = ""
+    namespace: str
 
     @property
     def next(self) -> list[Advice]:
@@ -77,7 +77,7 @@ def inspect_cluster(
     kube: Kube,
     cluster: str,
     backups: Catalog | str,
-    last_runs: dict[str, Object] | None = None,
+    last_runs: dict[str, Object] | None,
     *,
     timeout: float = 5.0,
 ) -> Inspection:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from steps.backups.catalog.estimate import RecoveryEstimate
 from steps.backups.status.backups import BackupStatus, judge_backups
@@ -42,23 +42,23 @@ class Inspection:
     config: str | None
     config_error: str
     protection: BackupStatus
-    archiving: Archiving = field(default_factory=Archiving)
-    comparison: MemberComparison = field(default_factory=MemberComparison)
-    declaration: Sequence[Finding] = ()
-    accounts: Sequence[Finding] = ()
-    diagnosis: Diagnosis = field(default_factory=Diagnosis)
-    backup_volume: Sequence[Finding] = ()
-    move: Sequence[Finding] = ()
-    join_guard: Sequence[Finding] = ()
-    certificates: Sequence[Finding] = ()
-    replicas: Sequence[Finding] = ()
-    mirrors: Sequence[Finding] = ()
-    standby: Sequence[Finding] = ()
-    sizes: Sequence[Finding] = ()
-    runs: Sequence[Finding] = ()
-    keys: Sequence[Finding] = ()
-    estimate: RecoveryEstimate | None = None
-    max_rto: int | None = None
+    archiving: Archiving
+    comparison: MemberComparison
+    declaration: Sequence[Finding]
+    accounts: Sequence[Finding]
+    diagnosis: Diagnosis
+    backup_volume: Sequence[Finding]
+    move: Sequence[Finding]
+    join_guard: Sequence[Finding]
+    certificates: Sequence[Finding]
+    replicas: Sequence[Finding]
+    mirrors: Sequence[Finding]
+    standby: Sequence[Finding]
+    sizes: Sequence[Finding]
+    runs: Sequence[Finding]
+    keys: Sequence[Finding]
+    estimate: RecoveryEstimate | None
+    max_rto: int | None
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {

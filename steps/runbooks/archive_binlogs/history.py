@@ -40,8 +40,8 @@ def open_history(
     bucket: Bucket,
     history: History,
     logs: Sequence[MemberLog],
-    restored: str = "",
-    credentials: Credentials | None = None,
+    restored: str,
+    credentials: Credentials | None,
 ) -> Archive:
     """Return the archive of a cluster's current binlog history.
 

@@ -68,14 +68,14 @@ class PhysicalOptions:
     pod: str
     address: str
     keyring: Keyring
-    connections: int = 4
-    rate_limit: float = 0
-    settings: SourceSettings | None = None
-    cluster_spec: dict[str, Any] | None = None
-    enabled_events: frozenset[tuple[str, str]] = frozenset()
-    diverged: bool = False
+    connections: int
+    rate_limit: float
+    settings: SourceSettings | None
+    cluster_spec: dict[str, Any] | None
+    enabled_events: frozenset[tuple[str, str]]
+    diverged: bool
+    catch_up: CatchUp | None
     choice: BaseChoice = field(default_factory=BaseChoice)
-    catch_up: CatchUp | None = None
 
 
 def require_key(keyring: Keyring | None, namespace: str) -> Keyring:

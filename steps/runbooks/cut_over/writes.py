@@ -16,7 +16,7 @@ _HARMLESS = re.compile(r"(?i)(use \S+; )?(BEGIN$|COMMIT$|FLUSH |(INSERT INTO|UPD
 """The statements of a provider's heartbeat and maintenance."""
 
 
-def is_read_only(source: Connection, accounts: Accounts, accepted_users: Collection[str] = ()) -> bool:
+def is_read_only(source: Connection, accounts: Accounts, accepted_users: Collection[str]) -> bool:
     [(read_only, super_read_only)] = query(source, "SELECT @@read_only, @@super_read_only")
     return bool(super_read_only or (read_only and not exempt_accounts(source, accounts, accepted_users)))
 

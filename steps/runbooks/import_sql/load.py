@@ -158,7 +158,11 @@ def _load(
             ]
             check_existing(connection, found, request)
         plan, there = read_plan(connection, state), read_existing_objects(connection)
-        save_moves(connection, state, plan_moves(connection, plan.scope, there, state.id, False, plan.coverage))
+        save_moves(
+            connection,
+            state,
+            plan_moves(connection, plan.scope, there, state.id, keep_children=False, coverage=plan.coverage),
+        )
     except BaseException as error:
         with suppress(StepError):
             _discard(connection, target, state)

@@ -55,9 +55,9 @@ class MemberState:
 
     view: View
     executed: str
-    received: str = ""
-    errors: Sequence[str] = ()
-    is_full: bool = False
+    received: str
+    errors: Sequence[str]
+    is_full: bool
 
     @property
     def state(self) -> str:

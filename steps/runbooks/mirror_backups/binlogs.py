@@ -27,7 +27,7 @@ class BinlogCopy:
         rejected: Why a history is not being copied, by its ID.
     """
 
-    def __init__(self, sides: Sides, before_advance: Callable[[], None] = lambda: None) -> None:
+    def __init__(self, sides: Sides, before_advance: Callable[[], None]) -> None:
         self._before_advance = before_advance
         self.rejected: dict[str, str] = {}
         self._sides = sides

@@ -47,8 +47,8 @@ class DeadLetter:
     workflow: str
     parameters: Mapping[str, str]
     arguments: Mapping[str, str] | None
-    reason: str = ""
-    is_expired: bool = False
+    reason: str
+    is_expired: bool
 
     @property
     def is_rejected(self) -> bool:

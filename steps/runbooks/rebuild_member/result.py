@@ -57,8 +57,8 @@ def wait_for_member(
     claim_uid: str,
     old_uuid: str,
     seconds: float,
-    clone: Clone | None = None,
-    stall_seconds: float = 0,
+    clone: Clone | None,
+    stall_seconds: float,
 ) -> Topology:
     """Wait until a server on a new volume is ONLINE, has caught up and has replaced the old one in the metadata.
 

@@ -89,7 +89,7 @@ def describe_deferred_plan(request: Request, transactions: int, replace: bool) -
 
 
 def describe_side_schemas(
-    connection: Connection, request: Request, plan: RestorePlan, recovery: RecoveryPlan | None = None
+    connection: Connection, request: Request, plan: RestorePlan, recovery: RecoveryPlan | None
 ) -> str:
     """Summarize a recovery that put the tables into new schemas instead of replacing the live tables.
 

@@ -53,7 +53,7 @@ class Repair:
         request: Request,
         held: HeldLock,
         seconds: float,
-        automatic: Callable[[], list[str]] | None = None,
+        automatic: Callable[[], list[str]] | None,
     ) -> None:
         self._automatic = automatic
         self._surveyor = surveyor

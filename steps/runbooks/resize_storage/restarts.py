@@ -42,7 +42,7 @@ class Restarts:
     held: HeldLock
     allow_outage: bool
     stop_reason: Callable[[], str]
-    is_automatic: bool = False
+    is_automatic: bool
 
     def recorded(self, key: str) -> dict[str, str]:
         return dict(self.held.lock.previous_state.get(key) or {})

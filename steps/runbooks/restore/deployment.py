@@ -42,7 +42,7 @@ def plain_cluster(
     existing: Cluster | None,
     *,
     replay: bool,
-    profiles: Profiles | None = None,
+    profiles: Profiles | None,
 ) -> Deployment:
     """Return the deployment parameters for a restore that does not copy a cluster spec (`like` is not set)."""
     request = replace(wanted, mycnf=settings_to_deploy(plan, wanted.mycnf, existing, replay=replay))

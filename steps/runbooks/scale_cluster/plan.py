@@ -70,13 +70,13 @@ class CurrentSize:
     servers: int
     routers: int
     topology: Topology
+    unchecked: Sequence[str]
+    namespace: str
+    unconfigured: Sequence[str]
     claims: Sequence[str] = ()
     weights: Mapping[str, int] = field(default_factory=dict)
     queued: Mapping[str, int] = field(default_factory=dict)
-    unchecked: Sequence[str] = ()
     unsound: Mapping[str, str] = field(default_factory=dict)
-    namespace: str = ""
-    unconfigured: Sequence[str] = ()
 
 
 def describe(scale_plan: Plan, *, dry_run: bool) -> str:
@@ -189,8 +189,8 @@ def _removal_refusals(current: CurrentSize, target: int, allow_outage: bool) -> 
 def next_primary(
     topology: Topology,
     removed: Sequence[str],
-    weights: Mapping[str, int] | None = None,
-    queued: Mapping[str, int] | None = None,
+    weights: Mapping[str, int] | None,
+    queued: Mapping[str, int] | None,
 ) -> str:
     """Choose a new primary from the members that are not in `removed`. Return its pod, or "" if none is eligible.
 

@@ -344,7 +344,7 @@ def _claim_uids(kube: Kube) -> dict[str, str]:
 
 
 def apply_action(
-    kube: Kube, cluster: str, credentials: Credentials, action: Action, timeout: float, stall_seconds: float = 0
+    kube: Kube, cluster: str, credentials: Credentials, action: Action, timeout: float, stall_seconds: float
 ) -> None:
     """Apply one action of a plan and wait for it. Raise TimedOut after `timeout`, unless `stall_seconds` extends it."""
     deadline = now() + timeout

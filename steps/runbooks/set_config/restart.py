@@ -141,7 +141,7 @@ def bring_back(
     credentials: Credentials,
     identities: Mapping[str, str],
     seconds: float,
-    stop_reason: Callable[[], str] = lambda: "",
+    stop_reason: Callable[[], str],
 ) -> None:
     """Wait up to `seconds` until all members are ONLINE and ready.
 

@@ -171,7 +171,7 @@ def _age_problems(
 
 
 def age_problem(
-    catalog: Catalog, backups: Sequence[Backup], template: str, limit: timedelta, first: bool, namespace: str = ""
+    catalog: Catalog, backups: Sequence[Backup], template: str, limit: timedelta, first: bool, namespace: str
 ) -> str:
     """Return a message if the newest usable backup or successful verification is too old, otherwise an empty string.
 

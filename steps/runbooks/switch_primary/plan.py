@@ -29,11 +29,11 @@ class Candidate:
     """
 
     member: Member
-    weight: int | None = None
-    queue: int = 0
-    node: str = ""
-    obstacles: tuple[str, ...] = ()
-    is_last_resort: bool = False
+    weight: int | None
+    queue: int
+    node: str
+    obstacles: tuple[str, ...]
+    is_last_resort: bool
 
     @property
     def pod(self) -> str:

@@ -129,10 +129,10 @@ class Scan:
         log: Log,
         store: Store,
         wanted: GtidSet,
-        by_column: bool = False,
-        selection: TableSelection | None = None,
-        added: AddedColumns | None = None,
-        derived: DerivedChanges | None = None,
+        by_column: bool,
+        selection: TableSelection | None,
+        added: AddedColumns | None,
+        derived: DerivedChanges | None,
     ) -> None:
         self._server, self._log, self._store, self._wanted = server, log, store, wanted
         self._by_column = by_column

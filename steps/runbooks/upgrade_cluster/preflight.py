@@ -52,8 +52,8 @@ class UpgradeRequest:
     make_backup: bool
     accepted: tuple[str, ...]
     measure: bool
-    allow_outage: bool = False
-    sync_paused: bool = False
+    allow_outage: bool
+    sync_paused: bool
 
 
 def parse_request(
@@ -62,8 +62,8 @@ def parse_request(
     make_backup: bool,
     accept: str | None,
     measure: bool,
-    allow_outage: bool = False,
-    sync_paused: bool = False,
+    allow_outage: bool,
+    sync_paused: bool,
 ) -> UpgradeRequest:
     """Parse the parameters of an upgrade. Raise BadParameters if `version`, `backup-max-age` or `accept` is invalid."""
     target = parse(version)

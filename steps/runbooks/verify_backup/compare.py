@@ -83,8 +83,8 @@ class SourceComparison:
         copy: Target,
         live: LiveCluster,
         options: CompareOptions,
-        operator_accounts: tuple[str, ...] = (),
-        json_types: bool = False,
+        operator_accounts: tuple[str, ...],
+        json_types: bool,
     ) -> None:
         self._json_types = json_types
         self._archive, self._backup, self._copy = archive, backup, copy

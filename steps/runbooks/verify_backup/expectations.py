@@ -79,7 +79,7 @@ def check_expectation(expect: Any) -> None:
         _bound(compared[2])
 
 
-def mismatch(expect: Any, rows: Sequence[Sequence[Any]], snapshot_time: datetime, written: Any = None) -> str:
+def mismatch(expect: Any, rows: Sequence[Sequence[Any]], snapshot_time: datetime, written: Any) -> str:
     """Describe how a query result differs from its expectation, or return "" if it matches.
 
     Args:

@@ -76,7 +76,7 @@ def _live_cluster(kube: Kube, name: str) -> tuple[Mapping[str, str], Credentials
 
 
 def check_archive(
-    bucket: Bucket, backup: Backup, scratch: Target, live: LiveCluster, compare: CompareOptions | None = None
+    bucket: Bucket, backup: Backup, scratch: Target, live: LiveCluster, compare: CompareOptions | None
 ) -> ReplayResult:
     """Replay the binlog archive on a server to which `backup` was restored.
 

@@ -259,7 +259,7 @@ def timing(
     restoration: RestoreResult | None,
     checks: DataResult | None,
     *,
-    is_physical: bool = False,
+    is_physical: bool,
 ) -> tuple[float | None, tuple[Phase, ...]]:
     """Return the time to restore in seconds (None if the restore did not succeed) and the completed phases.
 

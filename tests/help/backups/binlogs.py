@@ -57,7 +57,9 @@ class Archived:
         self.resource = Cluster({"metadata": metadata})
         history = history_of(self.resource, GROUP, ROOT.user)
         self._caught_up_to = None
-        self.archive = open_history(bucket, history, eventually(lambda: read_logs(self.addresses, self.account)))
+        self.archive = open_history(
+            bucket, history, eventually(lambda: read_logs(self.addresses, self.account)), restored="", credentials=None
+        )
 
     @property
     def keyring(self):
@@ -111,7 +113,9 @@ class Archived:
         def run():
             while not ended.is_set():
                 history = history_of(self.resource, GROUP, ROOT.user)
-                self.archive = open_history(self.bucket, history, eventually(logs), credentials=self.account)
+                self.archive = open_history(
+                    self.bucket, history, eventually(logs), credentials=self.account, restored=""
+                )
                 monitor = Monitor(lambda: self.addresses, self.account, GROUP)
                 try:
                     Archiver(self.archive, monitor, self.account, self.keyring, max_lag).run(ended.is_set)

@@ -6,7 +6,7 @@ from tests.help.advice import parse_command
 
 
 def plan_restore(bucket, cluster, backup="latest", **target):
-    return find_plan(bucket, backup, cluster, "tiphys", RecoveryTarget(**target), into="copy")
+    return find_plan(bucket, backup, cluster, "tiphys", RecoveryTarget(**target), into="copy", kube=None, location=None)
 
 
 def advised_parameters(error):
@@ -18,4 +18,6 @@ def advised_plan(bucket, parameters):
     """Plan the recovery that the parameters describe. Return None if they restore only a backup."""
     target = parse_target(*map(parameters.get, ("until", "until-gtid", "before-gtid", "skip-gtid")))
     cluster = parameters["cluster"]
-    return target and find_plan(bucket, parameters["backup"], cluster, "tiphys", target, into=cluster)
+    return target and find_plan(
+        bucket, parameters["backup"], cluster, "tiphys", target, into=cluster, kube=None, location=None
+    )

@@ -221,4 +221,6 @@ class Life(ExitStack):
         return [*judge_backups(status), *check_keys(resource, catalog), *archiving]
 
     def plan(self, target):
-        return find_plan(self.bucket, "latest", CLUSTER, NAMESPACE, target, physical=self.backups)
+        return find_plan(
+            self.bucket, "latest", CLUSTER, NAMESPACE, target, physical=self.backups, kube=None, location=None
+        )

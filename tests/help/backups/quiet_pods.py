@@ -152,6 +152,7 @@ class QuietPods(ExitStack, polling.Clock):
 
     def _read_logs(self, addresses, _credentials):
         state = {"group": GROUP, "online": True, "time": datetime.now(UTC), "view": str(len(self.servers))}
+        state |= {"server_id": 0, "queued": 0, "owned": GtidSet()}
         return [
             MemberLog(pod=pod, address=address, primary=pod == "shop-0", executed=GtidSet(), purged=GtidSet(), **state)
             for pod, address in addresses.items()

@@ -92,7 +92,7 @@ def source_server(installation, folder, gtids):
         command = installation.command("mariadbd", *options)
         _initialize_mariadb(installation, command, data, environment)
     else:
-        packages.copy_data(data, installation)
+        packages.copy_data(data, installation, settings=())
         options += ["--character-set-server=utf8mb4"]
         options += ["--mysqlx=OFF", "--enforce-gtid-consistency=ON", f"--gtid-mode={'ON' if gtids else 'OFF'}"]
         command = installation.command("mysqld", *options)

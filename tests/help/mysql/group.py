@@ -81,7 +81,7 @@ class Server:
         self.group_port = port
         self.process: subprocess.Popen[bytes] | None = None
         self.metadata_layout: list[tuple[Any, ...]] | None = None
-        mysql_packages.copy_data(folder / "data", mysql)
+        mysql_packages.copy_data(folder / "data", mysql, settings=())
         (folder / "my.cnf").write_text(SETTINGS)
 
     def start(self) -> None:

@@ -27,7 +27,10 @@ def _load(name: str) -> dict[str, Any]:
 def members(online: Sequence[str]) -> dict[str, MemberState]:
     """Return the states of a group whose first member is the primary."""
     view = tuple(Member(pod, pod, 3306, "ONLINE", "PRIMARY" if pod == online[0] else "SECONDARY", "") for pod in online)
-    return {pod: MemberState(View(pod, view, pod == online[0]), f"{GROUP}:1-27") for pod in online}
+    return {
+        pod: MemberState(View(pod, view, pod == online[0]), f"{GROUP}:1-27", received="", errors=(), is_full=False)
+        for pod in online
+    }
 
 
 def real(name: str, online: Sequence[str] = PODS) -> Evidence:

@@ -64,7 +64,10 @@ def test_advice_about_backups_runs(platform, connection):
     stale, unverified = judge_backups(replace(backup_status(resource, ""), backups=True, age=month, newest=month))
     follow(platform, stale.advice[0].as_json())
     assert follow(platform, unverified.advice[0].as_json()).next == []
-    paste(platform, health_of(resource, [], datetime.now(UTC))[1].split("`")[1] + " -p fail-on=never")
+    paste(
+        platform,
+        health_of(resource, [], datetime.now(UTC), may_read_bucket=True)[1].split("`")[1] + " -p fail-on=never",
+    )
 
 
 def test_advice_of_a_drill_runs(platform, connection):

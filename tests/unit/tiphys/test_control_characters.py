@@ -24,7 +24,7 @@ def fail():
 
 
 def show_tree():
-    display = LiveTree()
+    display = LiveTree(verbose=True)
     display.show(RUN, StepMessages(None))
     display.close()
 

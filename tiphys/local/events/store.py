@@ -87,7 +87,7 @@ class CalendarEvent:
     source: str
     event: str
     time: float
-    schedule_id: str = ""
+    schedule_id: str
 
 
 class PendingWorkflow(NamedTuple):

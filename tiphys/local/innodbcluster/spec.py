@@ -6,7 +6,7 @@ import json
 import re
 import uuid
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 from tiphys.local.innodbcluster import names
@@ -48,11 +48,11 @@ class ClusterSpec:
     base_server_id: int
     version: str
     mycnf: str
-    router_version: str = ""
-    claim: Mapping[str, Any] = field(default_factory=dict)
-    pod: Mapping[str, Any] = field(default_factory=dict)
-    router_pod: Mapping[str, Any] = field(default_factory=dict)
-    plain_names: bool = False
+    router_version: str
+    claim: Mapping[str, Any]
+    pod: Mapping[str, Any]
+    router_pod: Mapping[str, Any]
+    plain_names: bool
 
     @property
     def group_name(self) -> str:

@@ -98,7 +98,7 @@ def _identity(settings: Settings, number: int) -> uuid.UUID:
     return uuid.uuid5(uuid.NAMESPACE_OID, f"{settings.home}/node-{number}")
 
 
-async def keep_registered(kube: Kube, settings: Settings, silent: Container[str] = ()) -> None:
+async def keep_registered(kube: Kube, settings: Settings, silent: Container[str]) -> None:
     """Register the nodes, and refresh the status of all but the `silent` ones until cancelled. None is ever removed."""
     since: dict[int, str] = {}
     while True:

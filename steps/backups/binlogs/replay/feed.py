@@ -59,9 +59,7 @@ class ArchiveFeed:
         ended: Set by the caller to stop the feed.
     """
 
-    def __init__(
-        self, plan: RecoveryPlan, keyring: Keyring | None, administrator: str, script: Script | None = None
-    ) -> None:
+    def __init__(self, plan: RecoveryPlan, keyring: Keyring | None, administrator: str, script: Script | None) -> None:
         self._plan, self._keyring, self._script = plan, keyring, script or Script()
         administrators = (administrator, plan.archive.history.administrator)
         self._accounts = Selection(exclude_users=administrators, operator_accounts=self._script.operator_accounts)

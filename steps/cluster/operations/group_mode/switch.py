@@ -40,7 +40,7 @@ def to_multi(
     credentials: Credentials,
     note: multi_primary.MultiPrimaryMode,
     seconds: float,
-    rules: SwitchRules = _ENDING_NOTHING,
+    rules: SwitchRules,
 ) -> multi_primary.MultiPrimaryMode:
     """Switch to multi-primary mode. Return `note`, updated with the previous auto-increment settings.
 

@@ -133,7 +133,7 @@ def explain_outage(
     return Outage((f"the quorum is lost, with only {', '.join(survivors)} left in the group", *absent))
 
 
-def why_absent(pod: Object, now: datetime, cause: str = "", denies_login: bool = False) -> str:
+def why_absent(pod: Object, now: datetime, cause: str, denies_login: bool) -> str:
     """Describe a server that does not respond and needs help. Return "" if it may still start."""
     return _why_cut_off(pod, denies_login) or _why_stopped(pod, now, cause)
 

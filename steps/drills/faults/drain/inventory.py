@@ -122,6 +122,9 @@ class NodeInventory:
     servers: Sequence[str]
     routers: Sequence[str]
     decisions: Sequence[Decision]
+    namespace: str
+    event_pods: Sequence[str]
+    steps: Mapping[str, str]
     router: str = ""
     routers_ready: int = 0
     budgets: Sequence[DisruptionBudget] = ()
@@ -133,9 +136,6 @@ class NodeInventory:
     missing_permissions: Sequence[str] = ()
     clusters_that_block: Sequence[str] = ()
     other_cluster_servers: Mapping[str, Key] = field(default_factory=dict)
-    namespace: str = ""
-    event_pods: Sequence[str] = ()
-    steps: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def to_evict(self) -> list[Decision]:

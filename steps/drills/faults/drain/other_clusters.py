@@ -82,7 +82,7 @@ def recently_restarted(servers: Iterable[Object], now: datetime) -> str:
 
 
 def clusters_that_block(
-    pods: Mapping[Key, Sequence[str]], clusters: Iterable[Cluster], declared: Mapping[str, Declarations] | None = None
+    pods: Mapping[Key, Sequence[str]], clusters: Iterable[Cluster], declared: Mapping[str, Declarations] | None
 ) -> list[str]:
     """Return one reason for each other cluster whose pods must not be evicted.
 

@@ -308,7 +308,7 @@ def backup(hours: float, verdict: str = "", verified_hours: float = 0) -> Backup
 def test_age_problem_reports_stale_backups_and_verifications(
     template: str, backups: list[Backup], message: str
 ) -> None:
-    found = age_problem(Catalog(NOW, backups), backups, template, timedelta(hours=30), first=False)
+    found = age_problem(Catalog(NOW, backups), backups, template, timedelta(hours=30), first=False, namespace="")
     assert message in found and bool(message) == bool(found)
 
 

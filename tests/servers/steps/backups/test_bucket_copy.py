@@ -230,7 +230,7 @@ def test_differential_whose_base_lacks_files_is_neither_chosen_nor_shown_as_reco
     backups = read_catalog(shop.bucket).of(shop.name, "tiphys")
     assert backups[0].base_problem == ("" if hidden else "lacks files")
     assert find() == find("--until=latest") == intact
-    spans, damage = backup_spans(shop.bucket, backups)
+    spans, damage = backup_spans(shop.bucket, backups, keys=None)
     assert intact in spans and differential not in spans and base not in spans
     assert differential in damage[0] and base in damage[0]
 

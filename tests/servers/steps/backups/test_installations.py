@@ -99,8 +99,8 @@ def latest(bucket):
     return find_backup(bucket, "latest", "demo", "tiphys").prefix.split("/")[1]
 
 
-def recovery(bucket, **arguments):
-    plan = find_plan(bucket, "latest", "demo", "tiphys", RecoveryTarget(), **arguments)
+def recovery(bucket, kube=None, into=""):
+    plan = find_plan(bucket, "latest", "demo", "tiphys", RecoveryTarget(), kube, location=None, into=into)
     return plan.backup.name, plan.archive.history.name
 
 
@@ -275,7 +275,7 @@ def test_recovery_starts_from_a_backup_from_before_the_prefix_was_set(root, team
     generated.bucket = team
     generated.add(3).back_up(7, US)
     target = RecoveryTarget(until=generated.archive.piece(5).newest)
-    assert find_plan(team, "latest", "demo", "tiphys", target).backup.name == old
+    assert find_plan(team, "latest", "demo", "tiphys", target, kube=None, location=None).backup.name == old
 
 
 def test_recreated_cluster_recovers_from_the_lost_installation(root):

@@ -121,7 +121,18 @@ def test_catalog_lists_a_physical_backup_and_consumers_of_dumps_refuse_it(stored
     assert backup_status(Cluster({"metadata": {"name": cluster, "namespace": "tiphys"}}), catalog).name == name
     with ThreadPoolExecutor(1) as pool:
         assert StoredCluster(Manifests(bucket, pool), "tiphys", cluster).last_backup().at == backup.data_time
-    shown = "\n".join(page(backup, stored.manifest, Decision(name, True, ("the newest",)), catalog.at, bucket.name))
+    shown = "\n".join(
+        page(
+            backup,
+            stored.manifest,
+            Decision(name, True, ("the newest",)),
+            catalog.at,
+            bucket.name,
+            prefix="",
+            namespace="",
+            location=None,
+        )
+    )
     assert "physical" in shown and stored.recording.settings["collation_server"] in shown
     for wanted in (name, "latest"):
         assert find_backup(bucket, wanted, cluster, "tiphys", physical=True).prefix == backup_prefix(name)

@@ -31,7 +31,9 @@ def restart_with(cluster, bucket):
     """Switch to `bucket` and reopen the binlog archive there, as an archiver does when it restarts."""
     history = history_of(cluster.resource, GROUP, ROOT.user)
     cluster.bucket = bucket
-    cluster.archive = open_history(bucket, history, read_logs(cluster.addresses, cluster.account))
+    cluster.archive = open_history(
+        bucket, history, read_logs(cluster.addresses, cluster.account), restored="", credentials=None
+    )
 
 
 def recovered(copy, cluster, backup):

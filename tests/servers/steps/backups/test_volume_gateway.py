@@ -237,7 +237,7 @@ def test_pruning_frees_a_completely_full_volume(tmp_path, prepare, api, monkeypa
             with pytest.raises(StorageFull, match="backup volume is full"):
                 while True:
                     generated.back_up(generated.add(size=MIB).last.number)
-                    (finding,) = check_backup_volume(generated.cluster)
+                    (finding,) = check_backup_volume(generated.cluster, backup_bytes=0)
                     findings[finding.severity] = finding
                     if finding.severity == "ok":
                         (tight,) = check_backup_volume(generated.cluster, 40 * MIB)
@@ -255,5 +255,8 @@ def test_pruning_frees_a_completely_full_volume(tmp_path, prepare, api, monkeypa
                 assert prune_backups.function(options).removed > 20
             pod.bucket.put("runs/prune/report.json", b"{}")
             generated.add(size=MIB)
-            assert check_backup_volume(generated.cluster)[0].severity == "ok" and (pod.root / "reserve").exists()
-        assert "cannot reach the gateway" in check_backup_volume(generated.cluster)[0].seen
+            assert (
+                check_backup_volume(generated.cluster, backup_bytes=0)[0].severity == "ok"
+                and (pod.root / "reserve").exists()
+            )
+        assert "cannot reach the gateway" in check_backup_volume(generated.cluster, backup_bytes=0)[0].seen

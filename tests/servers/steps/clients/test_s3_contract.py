@@ -101,7 +101,7 @@ def test_open_upload_is_not_older_than_it_is_and_can_be_aborted_twice(service, b
     assert [each.key for each in listed] == ([] if cannot_list else ["a/open"])
     assert all(each.begun >= before for each in listed) and not list_uploads(bucket, "b/")
     for _ in range(2):
-        abort_upload(bucket, OpenUpload("a/open", created["UploadId"], before))
+        abort_upload(bucket, OpenUpload("a/open", created["UploadId"], before, is_dated=True))
     assert list_uploads(bucket, "a/") == []
 
 

@@ -35,7 +35,7 @@ def test_deployed_restored_and_scratch_clusters_get_limits(kube: Kube, monkeypat
     scratch = scratch_name("old", "verify-1")
     order = VerificationRequest("verify-1", "tiphys", "old", "b", "s3://x", "full", "", scratch=scratch)
 
-    create_or_update(kube, "new", request)
+    create_or_update(kube, "new", request, earlier=None)
     create_copy.create(kube, "copy", SourceSpec("old", source["spec"]), request, 1)
     create_or_resume(kube, order, "verify-1")
 
@@ -45,7 +45,7 @@ def test_deployed_restored_and_scratch_clusters_get_limits(kube: Kube, monkeypat
         assert len(containers) == 5 and all(each["resources"]["limits"]["cpu"] for each in containers), name
         in_stand_in = merged({"initContainers": [{"name": "initmysql"}]}, pod)["initContainers"]
         assert [each["name"] for each in in_stand_in] == ["initmysql"]
-    assert create_or_update(kube, "new", request) == "unchanged"
+    assert create_or_update(kube, "new", request, earlier=None) == "unchanged"
 
 
 @pytest.mark.variation

@@ -95,9 +95,9 @@ def test_similar_name_of_another_kind_is_free(kube):
 
 
 def test_own_objects_do_not_refuse_a_resumed_run(kube):
-    create_or_update(kube, "shop", REQUEST)
+    create_or_update(kube, "shop", REQUEST, earlier=None)
     add(kube, "StatefulSet", "shop", kube.cluster("shop").owner_reference)
-    assert create_or_update(kube, "shop", REQUEST) == "unchanged"
+    assert create_or_update(kube, "shop", REQUEST, earlier=None) == "unchanged"
     assert plan_cluster(kube, "shop", REQUEST)
 
 
@@ -107,7 +107,7 @@ def test_kept_secrets_volumes_and_a_named_account_are_no_obstacle(kube):
     add(kube, "PersistentVolumeClaim", "datadir-shop-0")
     add(kube, "ServiceAccount", "shop-sidecar-sa")
     set_profiles(kube, default={"serviceAccountName": "shop-sidecar-sa"})
-    assert create_or_update(kube, "shop", REQUEST) == "created"
+    assert create_or_update(kube, "shop", REQUEST, earlier=None) == "created"
 
 
 def test_root_secret_without_a_password_is_taken(kube):

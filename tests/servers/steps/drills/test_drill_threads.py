@@ -65,7 +65,7 @@ def test_kill_switch_is_read_again_after_an_error(first: Exception) -> None:
 
 
 def test_pods_are_sampled_again_after_an_error() -> None:
-    pods = PodSampler(kube(ValueError("no JSON")), "demo", Clock())
+    pods = PodSampler(kube(ValueError("no JSON")), "demo", Clock(), serves=lambda address: True)
     pods.start()
     eventually(lambda: not pods.is_alive() or "demo-0" in pods.current)
     pods.stop()

@@ -113,7 +113,7 @@ class World:
         self.budget()
 
     def inspect(self) -> judge.Inspection:
-        return inspect_cluster(self.kube, "demo", read_backups([self.kube.cluster("demo")]), timeout=20)
+        return inspect_cluster(self.kube, "demo", read_backups([self.kube.cluster("demo")]), timeout=20, last_runs=None)
 
 
 @pytest.fixture(scope="module")

@@ -83,7 +83,7 @@ def test_cluster_is_skipped_until_its_deployment_has_ended(team, fast_clock, mon
     team.create("workflows", {**run, "spec": {"workflowTemplateRef": {"name": "deploy-cluster"}}})
     with monkeypatch.context() as patch:
         patch.setenv("TIPHYS_WORKFLOW", "deploy")
-        create_or_update(team, "shop", ClusterRequest(1, 0))
+        create_or_update(team, "shop", ClusterRequest(1, 0), earlier=None)
     assert check_all_clusters.function(team.namespace).findings == 0
     team.patch("workflows", "deploy", {"status": {"phase": "Failed"}})
     with pytest.raises(FoundCritical, match="shop"):

@@ -136,10 +136,10 @@ def test_failed_backup_is_reported_until_one_succeeds(kube, code, is_reported):
 
     add_cluster(kube, "db", backups="on")
     backup_run("first", "Failed", 1)
-    seen = [each.seen for each in check_last_backup(kube, kube.cluster("db"))]
+    seen = [each.seen for each in check_last_backup(kube, kube.cluster("db"), last_runs=None)]
     assert seen == (["the last backup, first, failed: It does not fit"] if is_reported else [])
     backup_run("second", "Succeeded", 2)
-    assert check_last_backup(kube, kube.cluster("db")) == []
+    assert check_last_backup(kube, kube.cluster("db"), last_runs=None) == []
 
 
 def add_calendar(kube, entries):

@@ -236,5 +236,5 @@ def test_scale_cluster_adopts_a_server_added_on_an_old_volume(monkeypatch: pytes
     monkeypatch.setattr(scale, "wait_until", lambda *given, **_: waited.append(given[3](alone)) or alone)
     monkeypatch.setattr(scale, "configure_server", lambda *_: None)
     monkeypatch.setattr(OldVolumes, "adopt", lambda old, _: f"the operator in {', '.join(old.pods)}")
-    scale.apply_action(cast(Kube, kube), "demo", ROOT, Action("add-server", 2, "demo-1"), 60)
+    scale.apply_action(cast(Kube, kube), "demo", ROOT, Action("add-server", 2, "demo-1"), 60, stall_seconds=0)
     assert waited[0].startswith("the operator in demo-1; ")

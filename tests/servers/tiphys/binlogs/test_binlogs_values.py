@@ -127,7 +127,7 @@ def test_random_rows_are_decoded_as_the_server_returns_them(shop, examples):
         shop.catch_up()
         reader = ArchiveReader(Cluster(address(None, None)), shop.bucket, shop.name)
         for each, gtid, theirs in cases:
-            reader.transaction(gtid, rows := RowSearch(ChangeFilter(), limit=1))
+            reader.transaction(gtid, rows := RowSearch(ChangeFilter(), limit=1, columns=()))
             assert rows.rows[0].layout.source, (each.create, rows.rows[0].layout.problem)
             ours = {name: value for name, value in rows.rows[0].before.items() if name != "my_row_id"}
             assert_same_row(connection, each, ours, theirs)

@@ -69,7 +69,7 @@ def namespace(kube):
         kube.create("workflowtemplates", built(name))
     for name in ("shop", "stock"):
         add_cluster(kube, name, backups="on", binlogs="on")
-    status = BackupStatus(True, False, timedelta(days=9), newest=timedelta(hours=5))
+    status = BackupStatus(True, False, timedelta(days=9), newest=timedelta(hours=5), cluster="", namespace="")
     metrics = cluster_metrics([], [], {"shop": status, "stock": status})
     outputs = {"clusters": "shop=ok stock=warning", "cluster-metrics": metrics, "summary": "stock: disk: 91% full"}
     done = finished_run("check-all-clusters-once", outputs, labels=HOURLY)

@@ -11,6 +11,7 @@ from tests.help.http_server import Quiet, serving
 from tests.help.local.apiserver import ApiServer
 from tests.help.tiphys.install import connect, tiphys
 from tiphys.clients.cluster import Address, Cluster
+from tiphys.commands.runs import TOKEN_SECRET
 from tiphys.errors import Forbidden, ToolError
 from tiphys.install import pack
 from tiphys.install.shared_bus import move_to_shared_bus
@@ -55,23 +56,26 @@ def test_each_team_gets_its_own_token_from_the_shared_namespace(api: ApiServer, 
     shop, blog = add_team(api, "shop"), add_team(api, "blog")
     add_token(bus, "bus", "tiphys-shop-webhook", "of shop")
     with pytest.raises(ToolError, match="not in the namespace of the shared event bus either"):
-        read_token(blog)
+        read_token(blog, secret=TOKEN_SECRET, scope=None)
     add_token(bus, "bus", "blog-hook", "of blog")
-    assert (read_token(shop), read_token(blog, "blog-hook")) == ("of shop", "of blog")
+    assert (read_token(shop, secret=TOKEN_SECRET, scope=None), read_token(blog, "blog-hook", scope=None)) == (
+        "of shop",
+        "of blog",
+    )
 
 
 def test_team_without_access_to_the_bus_needs_a_copy_of_its_token(api: ApiServer, bus: Cluster) -> None:
     member = WithoutBusAccess(add_team(api, "wiki").where)
     with pytest.raises(ToolError, match="ask an administrator to copy the token"):
-        read_token(member)
+        read_token(member, secret=TOKEN_SECRET, scope=None)
     add_token(bus, "wiki", "tiphys-webhook", "copied")
-    assert read_token(member) == "copied"
+    assert read_token(member, secret=TOKEN_SECRET, scope=None) == "copied"
 
 
 def test_missing_token_without_a_shared_bus_names_only_the_secret(api: ApiServer) -> None:
     for cluster in (add_team(api, "own-bus", ""), add_namespace(api, "no-events")):
         with pytest.raises(ToolError, match=r"has no Secret tiphys-webhook with the webhook's token \(key `token`\)$"):
-            read_token(cluster)
+            read_token(cluster, secret=TOKEN_SECRET, scope=None)
 
 
 def test_rejected_token_suggests_checking_the_url_and_namespace() -> None:

@@ -237,9 +237,9 @@ def test_concurrent_processes_create_one_template_and_copies_have_no_uuid(
     monkeypatch.setenv("TIPHYS_CACHE", str(cache))
     member = tmp_path / "volumes" / "member"
     member.mkdir(parents=True)
-    mysql_packages.copy_data(member)
+    mysql_packages.copy_data(member, mysql=None, settings=())
     assert (member / "mysql.ibd").stat().st_size > 0
     assert not (member / "auto.cnf").exists()
     with pytest.raises(FileExistsError, match="not empty"):
-        mysql_packages.copy_data(member)
+        mysql_packages.copy_data(member, mysql=None, settings=())
     assert list(member.parent.iterdir()) == [member]

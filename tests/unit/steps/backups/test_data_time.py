@@ -25,8 +25,8 @@ def test_guards_and_rpo_use_the_time_of_the_data(complete_until, hours):
     assert (b"completeUntil" in stored) == bool(complete_until)
     catalog = Catalog(NOW, [parse_backup("b", json.loads(stored))])
     assert backup_status(Cluster({"metadata": {"name": "db", "namespace": "team"}}), catalog).newest == hours * HOUR
-    assert bool(age_problem(catalog, catalog.backups, "backup", 24 * HOUR, False)) == (hours > 24)
-    upgrade = parse_request("9.7.4", "24h", False, None, False)
+    assert bool(age_problem(catalog, catalog.backups, "backup", 24 * HOUR, False, namespace="")) == (hours > 24)
+    upgrade = parse_request("9.7.4", "24h", False, None, False, allow_outage=False, sync_paused=False)
     assert bool(_backup("db", "team", upgrade, catalog, upgrade.version)[1]) == (hours > 24)
     request = VerificationRequest(
         run="r", namespace="team", cluster="db", backup="b", place="", mode="full", started_at=NOW.isoformat()

@@ -353,5 +353,14 @@ def test_crash_loop_of_mysqld_ends_the_wait_for_the_clone(fast_clock, container,
 def test_backups_show_prints_a_command_that_creates_a_cluster(spec, like):
     at = datetime.now(UTC)
     listed = Backup("b", "shop", "ns", at, at, 0, 0, "physical", None, "8.4.2", "")
-    lines = page(listed, replace(backup(), cluster_spec=spec), SimpleNamespace(keep=True, reasons=()), at, "bucket")
+    lines = page(
+        listed,
+        replace(backup(), cluster_spec=spec),
+        SimpleNamespace(keep=True, reasons=()),
+        at,
+        "bucket",
+        prefix="",
+        namespace="",
+        location=None,
+    )
     assert lines[-1].endswith(f"submit restore -p cluster=NEW -p create=true{like} -p backup=b --wait")

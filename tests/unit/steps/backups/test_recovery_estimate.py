@@ -124,7 +124,9 @@ def test_later_verification_of_a_backup_keeps_the_earlier_times():
 def test_check_estimates_only_a_recovery_that_is_possible():
     catalog = Catalog(NOW, [DUMP, verified()])
     zero = timedelta(0)
-    archive = BinlogStatus(history="h", lag=zero, silence=zero, max_lag=zero, backup=DUMP.name, transactions=200_000)
+    archive = BinlogStatus(
+        history="h", lag=zero, silence=zero, max_lag=zero, backup=DUMP.name, transactions=200_000, clock_warning=""
+    )
     assert estimate_to_present(STATUS, Archiving(True, archive), catalog).seconds == 330
     assert estimate_to_present(STATUS, Archiving(), catalog).seconds == 230
     assert estimate_to_present(STATUS, Archiving(True, replace(archive, open_gaps=("gap",))), catalog) is None

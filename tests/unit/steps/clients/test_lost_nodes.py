@@ -49,7 +49,7 @@ def test_node_is_silent_only_if_its_kubelet_does_not_report(case):
 
 
 def test_terminating_server_with_a_closed_gate_gets_advice_about_its_node():
-    reason = why_absent(pod(running_status(400), deleted=0), datetime.now(UTC))
+    reason = why_absent(pod(running_status(400), deleted=0), datetime.now(UTC), cause="", denies_login=False)
     assert reason == "shop-2 is on the node n3, which is unreachable"
     resources = Resources(absent={"shop-2": reason}, lost_nodes={"shop-2": "n3"})
     plan = Plan(situation="", outsiders=(Outsider(pod="shop-2", reason="no response"),))

@@ -57,5 +57,7 @@ def test_router_with_notifications_is_not_advised_to_shorten_its_ttl():
 def test_scratch_servers_get_a_short_grace_period_and_keep_the_sources_pod_spec():
     request = VerificationRequest("run", "ns", "shop", "b", "", "full", now())
     source = Cluster({"spec": {"podSpec": {"terminationGracePeriodSeconds": 600, "priorityClassName": "database"}}})
-    pod_spec = scratch_cluster("verify-shop", "run", source, None, request)["spec"]["podSpec"]
+    pod_spec = scratch_cluster("verify-shop", "run", source, None, request, stored=None, profiles=None)["spec"][
+        "podSpec"
+    ]
     assert pod_spec == {"terminationGracePeriodSeconds": 5, "priorityClassName": "database"}

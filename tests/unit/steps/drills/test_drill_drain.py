@@ -30,7 +30,17 @@ SKIPPED = Decision("kube-system", "proxy", "uid-2", Action.SKIP, "is of DaemonSe
 
 
 def found(**changes: Any) -> NodeInventory:
-    defaults = NodeInventory("node-1", topology().members[0], True, ["demo-0"], ["demo-router-a"], [EVICTED, SKIPPED])
+    defaults = NodeInventory(
+        "node-1",
+        topology().members[0],
+        True,
+        ["demo-0"],
+        ["demo-router-a"],
+        [EVICTED, SKIPPED],
+        namespace="",
+        event_pods=(),
+        steps={},
+    )
     return replace(defaults, **changes)
 
 

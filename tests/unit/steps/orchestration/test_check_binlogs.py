@@ -13,9 +13,11 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.health.finding import CRITICAL, OK, WARNING
 
 SECOND, NOW = timedelta(seconds=1), datetime.now(UTC)
-PROTECTED = BackupStatus(backups=True, production=True, age=timedelta(days=9))
+PROTECTED = BackupStatus(backups=True, production=True, age=timedelta(days=9), cluster="", namespace="")
 FORK = Fork(after=NOW, found=NOW, reason="the primary has lost transactions")
-CURRENT = BinlogStatus(history="h", lag=4 * SECOND, silence=SECOND, max_lag=10 * SECOND, backup="b")
+CURRENT = BinlogStatus(
+    history="h", lag=4 * SECOND, silence=SECOND, max_lag=10 * SECOND, backup="b", clock_warning="", transactions=0
+)
 
 
 def problems(archiving, **protection):

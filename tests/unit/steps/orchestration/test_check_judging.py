@@ -12,15 +12,18 @@ from xml.etree import ElementTree
 import pytest
 
 from steps.backups.status.backups import BackupStatus
+from steps.backups.status.binlog_checks import Archiving
 from steps.clients.kube.quantities import quantity
 from steps.clients.mysql import option_file
 from steps.cluster.health import config_drift, placement, servers, storage
 from steps.cluster.health import members as members_judge
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, health
+from steps.cluster.state.divergence import MemberComparison
 from steps.cluster.state.facts.read_servers import not_after
 from steps.cluster.state.facts.read_volumes import parse_df
 from steps.cluster.state.facts.values import Note, Placement, Route, Server, Volume
 from steps.core.errors import FoundCritical, FoundWarning
+from steps.orchestration.diagnosis.diagnose import Diagnosis
 from steps.orchestration.inspection import judge
 from steps.orchestration.inspection.examine import CheckedCluster
 from steps.orchestration.inspection.outputs import NEVER, CheckClusterOutputs, failure, write_reports
@@ -216,7 +219,24 @@ INSPECTION = judge.Inspection(
     "",
     "",
     "",
-    BackupStatus(False, False, timedelta(days=1)),
+    BackupStatus(False, False, timedelta(days=1), cluster="", namespace=""),
+    archiving=Archiving(),
+    comparison=MemberComparison(),
+    declaration=(),
+    accounts=(),
+    diagnosis=Diagnosis(),
+    backup_volume=(),
+    move=(),
+    join_guard=(),
+    certificates=(),
+    replicas=(),
+    mirrors=(),
+    standby=(),
+    sizes=(),
+    runs=(),
+    keys=(),
+    estimate=None,
+    max_rto=None,
 )
 
 
@@ -237,7 +257,7 @@ def test_reports_contain_all_findings_and_escape_html(tmp_path: Path, monkeypatc
         strange,
         Finding("disk", UNKNOWN, "could not be checked", "usage is unknown", "df"),
     ]
-    done = write_reports([CheckedCluster(INSPECTION, findings)], CRITICAL, as_json=False)
+    done = write_reports([CheckedCluster(INSPECTION, findings, namespace="")], CRITICAL, as_json=False)
     assert isinstance(done, CheckClusterOutputs)
     assert (done.health, done.health_level, done.findings, done.warnings, done.unknown) == (WARNING, 1, 1, 1, 1)
     report = json.loads((tmp_path / "report.json").read_text())

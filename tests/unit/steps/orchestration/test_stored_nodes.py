@@ -44,7 +44,7 @@ def test_nodes_are_read_with_each_algorithm(compress):
 )
 def test_backup_that_ended_without_its_own_exit_code_is_reported(status, cause):
     cluster = Cluster(metadata={"name": "db", "labels": {"tiphys.dev/backups": "on"}})
-    [finding] = check_last_backup(SimpleNamespace(all=lambda *_: [run(**status)]), cluster)
+    [finding] = check_last_backup(SimpleNamespace(all=lambda *_: [run(**status)]), cluster, last_runs=None)
     assert cause in finding.seen
 
 

@@ -139,7 +139,9 @@ def test_incident_report_says_why_a_member_cannot_start_without_quoting_its_log(
     evidence = Evidence(
         *("demo", "tiphys", NOW, NOW - timedelta(hours=1)),
         servers=[pod(0), pod(1), pod(2, exited(1))],
-        members={f"demo-{n}": MemberState(view(n), f"{GROUP}:1-9") for n in range(2)},
+        members={
+            f"demo-{n}": MemberState(view(n), f"{GROUP}:1-9", received="", errors=(), is_full=False) for n in range(2)
+        },
         logs={ContainerRun("demo-2", "", "mysql", 0): log},
     )
     advice = wording.advice(diagnose(evidence), evidence)

@@ -11,6 +11,7 @@ from steps.clients.mysql.password_hash import hash_like
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import BadParameters
 from steps.runbooks.rotate_credentials.plan import (
+    NEITHER,
     Action,
     Rotation,
     StoredAccount,
@@ -30,7 +31,9 @@ def rotation(account: str, current: str, old: str = "", **secret: Any) -> Rotati
     stored = StoredAccount(
         "u", "%", "mysql_native_password", hash_like(NATIVE, current), old and hash_like(NATIVE, old)
     )
-    return Rotation("demo", AccountSecret(account, "s", "u", "secret", **secret), [stored])
+    return Rotation(
+        "demo", AccountSecret(account, "s", "u", "secret", **secret), [stored], sharing=(), is_pending_elsewhere=False
+    )
 
 
 @pytest.mark.parametrize(
@@ -58,7 +61,7 @@ def rotation(account: str, current: str, old: str = "", **secret: Any) -> Rotati
 def test_action_and_refusal_follow_from_the_secret_and_the_hashes(
     facts: Rotation, action: Action, refusal: str
 ) -> None:
-    assert choose_action(facts, "run", discard_old=action is Action.DISCARD) is action
+    assert choose_action(facts, "run", discard_old=action is Action.DISCARD, trust=NEITHER) is action
     reasons = refusals(facts, action, "tiphys")
     assert len(reasons) == bool(refusal) and refusal in "".join(reasons)
 
@@ -86,7 +89,9 @@ def test_trust_decides_only_a_disagreement(facts, trust, action, refusal):
 def test_finishing_does_not_overwrite_the_password_of_another_host():
     facts = rotation("router", "secret", "old")
     changed = replace(facts.stored[0], host="10.0.0.1", current=hash_like(NATIVE, "other"))
-    assert choose_action(replace(facts, stored=[*facts.stored, changed]), "run", False) is Action.UNDECIDED
+    assert (
+        choose_action(replace(facts, stored=[*facts.stored, changed]), "run", False, trust=NEITHER) is Action.UNDECIDED
+    )
 
 
 @pytest.mark.parametrize(("routers", "count"), [(1, 2), (2, 0)])

@@ -10,7 +10,15 @@ from tests.help.cluster.topology import topology
 
 
 def current(count: int = 3, primary: int = 0, claims: tuple[str, ...] = ()) -> CurrentSize:
-    return CurrentSize(count, 2, topology(*["ONLINE"] * count, primary=primary), claims)
+    return CurrentSize(
+        count,
+        2,
+        topology(*["ONLINE"] * count, primary=primary),
+        claims=claims,
+        unchecked=(),
+        namespace="",
+        unconfigured=(),
+    )
 
 
 def actions(*args: object, **kwargs: object) -> list[str]:
@@ -62,7 +70,14 @@ def test_unchecked_claim_of_an_earlier_server_is_kept_with_a_warning() -> None:
 
 
 def test_removal_with_a_missing_member_requires_allow_outage() -> None:
-    damaged = CurrentSize(5, 2, topology("ONLINE", "ONLINE", "ONLINE", "ONLINE", "UNREACHABLE"))
+    damaged = CurrentSize(
+        5,
+        2,
+        topology("ONLINE", "ONLINE", "ONLINE", "ONLINE", "UNREACHABLE"),
+        unchecked=(),
+        namespace="",
+        unconfigured=(),
+    )
     refused = plan(damaged, 3, None)
     assert "not all members are ONLINE (4/5 ONLINE, 1 UNREACHABLE, primary demo-0)" in refused.refusals[0]
     assert not plan(damaged, 3, None, allow_outage=True).refusals
@@ -86,9 +101,18 @@ def test_unconfigured_server_is_completed_before_others_are_added_or_removed() -
 
 
 def test_loss_of_quorum_is_refused_even_with_allow_outage() -> None:
-    low = CurrentSize(5, 2, topology("UNREACHABLE", "UNREACHABLE", "ONLINE", "ONLINE", "ONLINE", primary=2))
+    low = CurrentSize(
+        5,
+        2,
+        topology("UNREACHABLE", "UNREACHABLE", "ONLINE", "ONLINE", "ONLINE", primary=2),
+        unchecked=(),
+        namespace="",
+        unconfigured=(),
+    )
     assert "would lose its quorum" in plan(low, 3, None, allow_outage=True).refusals[0]
-    lost = CurrentSize(3, 2, topology("ONLINE", "ONLINE", "ONLINE", quorum=False))
+    lost = CurrentSize(
+        3, 2, topology("ONLINE", "ONLINE", "ONLINE", quorum=False), unchecked=(), namespace="", unconfigured=()
+    )
     for servers in (1, 5):
         assert "no quorum" in plan(lost, servers, None, allow_outage=True).refusals[0]
 
@@ -103,7 +127,9 @@ def test_poor_fault_tolerance_gives_a_warning() -> None:
     assert "no redundancy" in plan(current(), 1, None).warnings[0]
     assert "2 servers tolerate no failure" in plan(current(), 2, None).warnings[0]
     assert not plan(current(), 5, None).warnings
-    damaged = CurrentSize(3, 2, topology("ONLINE", "ONLINE", "UNREACHABLE"))
+    damaged = CurrentSize(
+        3, 2, topology("ONLINE", "ONLINE", "UNREACHABLE"), unchecked=(), namespace="", unconfigured=()
+    )
     assert "not all members are ONLINE" in plan(damaged, 5, None).warnings[0]
 
 

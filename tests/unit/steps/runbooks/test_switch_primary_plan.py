@@ -22,7 +22,9 @@ def group(*members: Member, **changes: object) -> Topology:
 
 
 def member(number: int, state: str = "ONLINE", **changes: object) -> Candidate:
-    defaults = Candidate(replace(SERVERS[number], state=state), 50, 0, f"node-{number}")
+    defaults = Candidate(
+        replace(SERVERS[number], state=state), 50, 0, f"node-{number}", obstacles=(), is_last_resort=False
+    )
     return replace(defaults, **changes)  # type: ignore[arg-type]
 
 

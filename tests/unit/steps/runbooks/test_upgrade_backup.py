@@ -17,7 +17,7 @@ def backup(method, version, hours):
 
 
 def check(current, *backups):
-    request = parse_request("9.7.4", "24h", False, None, False)
+    request = parse_request("9.7.4", "24h", False, None, False, allow_outage=False, sync_paused=False)
     return _backup("db", "team", request, Catalog(NOW, list(backups)), parse(current))
 
 

@@ -70,7 +70,7 @@ def test_invalid_periods_are_refused(options):
     [{"updated": {UPDATE: (3,)}}, {"statement": "UPDATE orders SET n = 0"}, {"changes": {UPDATE: 9}}],
 )
 def test_transaction_with_other_columns_statement_or_size_is_unusual(difference):
-    shortlist = Shortlist(5, NOW, only_unusual=True)
+    shortlist = Shortlist(5, NOW, only_unusual=True, tables=(), kinds=frozenset())
     for number in range(100):
         statement = f"UPDATE orders SET n = '{number}' WHERE id IN ({'1, ' * number}2)"
         values = {"changes": {UPDATE: 10}, "updated": {UPDATE: (1,)}, "statement": statement}

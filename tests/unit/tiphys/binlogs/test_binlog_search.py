@@ -49,7 +49,7 @@ def test_credentials_are_removed(sql):
 
 def test_unusual_transactions_are_shown_and_the_rest_is_counted():
     mistakes = {100: ("delete", "orders", 90), 200: ("update", "prices", 1), 300: ("truncate", "users", None)}
-    shortlist = Shortlist(10, NOON + timedelta(seconds=3000))
+    shortlist = Shortlist(10, NOON + timedelta(seconds=3000), tables=(), kinds=frozenset(), only_unusual=False)
     for number in range(4000):
         usual = [("insert", "log", 500), ("update", "orders", 3), ("delete", "orders", 2), ("drop", f"t{number}", None)]
         kind, table, rows = mistakes.get(number, usual[number % 4])

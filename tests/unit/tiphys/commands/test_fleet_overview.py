@@ -38,7 +38,7 @@ def test_health_is_the_last_check_unless_it_is_old_or_the_operator_reports_worse
         finished_run("check-all-clusters-once", {"clusters": text}, at=NOW - timedelta(minutes=minutes))
         for minutes, text in checks.items()
     ]
-    health, note = health_of(cluster, runs, NOW)
+    health, note = health_of(cluster, runs, NOW, may_read_bucket=True)
     assert (health.outcome, health.at and (NOW - health.at) // timedelta(minutes=1)) == expected
     assert bool(note) == (health.outcome != "ok")
 

@@ -108,7 +108,7 @@ def test_s3_keys_are_read_from_the_environment_or_stdin() -> None:
 
 def test_s3_settings_become_a_secret_and_an_artifact_repository() -> None:
     s3 = credentials.S3("reports", "http://minio.s3:9000", "eu-1", "KEY", "HIDDEN")
-    secret, config = credentials.s3_objects(s3)
+    secret, config = credentials.s3_objects(s3, own_repository=False)
     assert secret["metadata"]["name"] == SECRET
     data = {key: base64.b64decode(value).decode() for key, value in secret["data"].items()}
     assert data["secretKey"] == "HIDDEN" and data["endpoint"] == "http://minio.s3:9000" and "caBundle" not in data
@@ -116,7 +116,10 @@ def test_s3_settings_become_a_secret_and_an_artifact_repository() -> None:
     text = config["data"]["default"]
     assert "endpoint: minio.s3:9000" in text.replace('"', "") and "insecure: true" in text
     assert s3.port == 9000 and credentials.S3("b").port == 443
-    assert "useSDKCreds: true" in credentials.s3_objects(credentials.S3("reports"))[1]["data"]["default"]
+    assert (
+        "useSDKCreds: true"
+        in credentials.s3_objects(credentials.S3("reports"), own_repository=False)[1]["data"]["default"]
+    )
     with pytest.raises(ToolError):
         credentials.S3("reports", "minio:9000").settings()
 

@@ -65,13 +65,13 @@ def nested_step(message):
 def views(run, capsys, log=()):
     messages = StepMessages(SimpleNamespace(pod_log=lambda pod, tail: log))
     messages.poll(run)
-    ChangeLines().show(run, messages)
+    ChangeLines(verbose=True).show(run, messages)
     lines = capsys.readouterr().err
-    Console(width=400).print(tree(run, {}, 400, messages.errors))
+    Console(width=400).print(tree(run, {}, 400, messages.errors, verbose=True))
     return {
         "lines": lines,
         "tree": capsys.readouterr().out.splitlines()[0],
-        "runs": run_rows([run], 1)[0]["note"],
+        "runs": run_rows([run], 1, waits=None)[0]["note"],
         "notification": Wording("tiphys", "", "").failure(Run(run)).why,
     }
 
@@ -105,7 +105,7 @@ def test_error_without_a_pod_is_shown(capsys):
 
 def test_list_shows_why_a_pod_does_not_start():
     run = workflow("wf", "Running", message=PULL, node={"phase": "Pending"})
-    assert run_rows([run], 1)[0]["note"] == PULL
+    assert run_rows([run], 1, waits=None)[0]["note"] == PULL
 
 
 @pytest.mark.parametrize("root", ["Failed", "Succeeded"])
@@ -118,7 +118,7 @@ def test_run_that_was_terminated_in_a_queue_has_failed_although_argo_3_7_reports
 
 def test_warnings_and_the_plan_of_an_approval_are_printed_once(capsys):
     log = ['{"event": "warning-given", "message": "Mind [this]."}', '{"event": "step-started"}']
-    messages, display = StepMessages(SimpleNamespace(pod_log=lambda pod, tail: log)), ChangeLines()
+    messages, display = StepMessages(SimpleNamespace(pod_log=lambda pod, tail: log)), ChangeLines(verbose=True)
     run = workflow("wf", "Running")
     run["status"]["outputs"] = {"parameters": [{"name": "summary", "value": "This would restart demo-1."}]}
 

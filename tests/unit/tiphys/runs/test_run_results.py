@@ -43,7 +43,7 @@ def test_refusal_is_repeated_only_as_a_reason_and_idle_steps_are_hidden(capsys):
     ChangeLines(verbose=False).show(workflow, StepMessages(SimpleNamespace()))
     lines = capsys.readouterr().err
     assert [line.split()[1] for line in lines.splitlines() if line[0] != " "] == ["change", "wf"]
-    Console(width=80).print(tree(workflow, {}, verbose=False))
+    Console(width=80).print(tree(workflow, {}, verbose=False, width=80, messages=None))
     drawn = capsys.readouterr().out
     assert len(drawn.splitlines()) == 2
     for progress, ending in ((lines, summary(workflow, verbose=False)), (drawn, result(workflow))):
@@ -132,5 +132,5 @@ def test_refusal_that_the_plan_lists_is_not_repeated_in_the_steps(capsys):
     workflow["status"]["outputs"]["parameters"] = [
         {"name": "plan", "value": "Refused:\n  1. the group has no\n majority"}
     ]
-    Console(width=80).print(tree(workflow, {}, messages={"change": REFUSAL}, verbose=False))
+    Console(width=80).print(tree(workflow, {}, messages={"change": REFUSAL}, verbose=False, width=80))
     assert "majority" not in capsys.readouterr().out

@@ -68,7 +68,7 @@ def test_tree_shows_a_resume_hint_and_fits_the_terminal() -> None:
     _, form, work = rows(workflow, NOW)
     assert form.phase == "Suspended" and work.seconds == 28.0
     console = Console(width=80, record=True, file=io.StringIO())
-    console.print(tree(workflow, {"work": "x" * 300}, 80))
+    console.print(tree(workflow, {"work": "x" * 300}, 80, messages=None, verbose=True))
     text = console.export_text()
     assert "waits for input: tiphys resume wf -p approve=YES|NO" in text
     assert max(map(len, text.splitlines())) <= 80
@@ -111,7 +111,7 @@ def test_argo_internal_messages_are_replaced() -> None:
         "main: Error (exit code 10)",
     ]
     console = Console(width=80, record=True, file=io.StringIO())
-    console.print(tree(workflow, {}, 80, {"wf-1": "no quorum; wait"}))
+    console.print(tree(workflow, {}, 80, {"wf-1": "no quorum; wait"}, verbose=True))
     text = console.export_text()
     assert "measure: no quorum; wait" in text.splitlines()[0] and "evaluated" not in text
 
@@ -226,7 +226,10 @@ def test_runs_are_sorted_newest_first() -> None:
     waiting = created_run("b", "2026-11-21T12:00:20Z")
     waiting["status"]["nodes"] = {"form": {"id": "form", "type": "Suspend", "phase": "Running", **FORM}}
     found = run_rows(
-        [created_run("a", "2026-11-21T12:00:10Z"), waiting, created_run("c", "2026-11-20T12:00:00Z")], 2, NOW
+        [created_run("a", "2026-11-21T12:00:10Z"), waiting, created_run("c", "2026-11-20T12:00:00Z")],
+        2,
+        now=NOW,
+        waits=None,
     )
     assert [(row["name"], row["phase"], row["age"]) for row in found] == [
         ("b", "Suspended", "10s"),
@@ -234,7 +237,7 @@ def test_runs_are_sorted_newest_first() -> None:
     ]
     scheduled = created_run("r", "2026-11-21T12:00:10Z")
     scheduled["metadata"]["labels"] = {"workflows.argoproj.io/cron-workflow": "reap"}
-    assert run_rows([scheduled], 1, NOW)[0]["template"] == "reap"
+    assert run_rows([scheduled], 1, now=NOW, waits=None)[0]["template"] == "reap"
     assert table(found, ("name", "phase", ""))[1] == f"b     Suspended  {found[0]['note']}"
 
 

@@ -35,7 +35,7 @@ def archived_notes(archive, *notes):
     """Return the number of times that each of `notes` occurs in the archived binary logs."""
     content = b""
     for piece in archive.pieces(range(1, archive.extent().last.number + 1)):
-        with open_file(archive.bucket, piece, None) as file:
+        with open_file(archive.bucket, piece, None, content=None) as file:
             content += file.read()
     return [content.count(f"<{note}>".encode()) for note in notes]
 

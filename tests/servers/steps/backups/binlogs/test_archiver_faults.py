@@ -225,12 +225,12 @@ def test_concurrent_archivers_log_the_conflict_and_store_nothing_twice(shop, log
 def test_parent_of_new_history_is_found_by_gtids_or_backup(shop):
     old = replace(shop.archive.history, namespace=shop.name)
     logs = read_logs(shop.addresses, shop.account)
-    assert open_history(shop.bucket, old, logs).history.parent == ""
+    assert open_history(shop.bucket, old, logs, restored="", credentials=None).history.parent == ""
     shop.bucket.put(f"binlogs/{shop.name}/unrelated/1/history.json", b"damaged")
     new = replace(old, id="new", group="another", created=old.created + timedelta(days=1))
-    assert open_history(shop.bucket, new, logs).history.parent == old.name
+    assert open_history(shop.bucket, new, logs, restored="", credentials=None).history.parent == old.name
 
     without_gtids = [replace(item, executed=item.executed - item.executed) for item in logs]
     elsewhere = replace(new, namespace=f"{shop.name}-copy")
-    restored = open_history(shop.bucket, elsewhere, without_gtids, shop.back_up(include=("shop.t",)))
+    restored = open_history(shop.bucket, elsewhere, without_gtids, shop.back_up(include=("shop.t",)), credentials=None)
     assert restored.history.parent == shop.archive.history.name

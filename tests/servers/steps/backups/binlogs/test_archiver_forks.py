@@ -56,7 +56,8 @@ def recovered(shop, standalone, backup="latest", **target):
     as_new(standalone)
     sql(standalone, "RESET BINARY LOGS AND GTIDS")
     recover(
-        Target(standalone.address, ROOT), find_plan(shop.bucket, backup, shop.name, "tiphys", RecoveryTarget(**target))
+        Target(standalone.address, ROOT),
+        find_plan(shop.bucket, backup, shop.name, "tiphys", RecoveryTarget(**target), kube=None, location=None),
     )
     return [number for (number,) in sql(standalone, "SELECT id FROM shop.t ORDER BY id")]
 
@@ -66,12 +67,14 @@ def backup_named(shop, name):
 
 
 def status(shop):
-    return read_binlog_status(shop.bucket, shop.resource, read_catalog(shop.bucket).backups, datetime.now(UTC))
+    return read_binlog_status(
+        shop.bucket, shop.resource, read_catalog(shop.bucket).backups, datetime.now(UTC), check_pieces=False, keys=None
+    )
 
 
 def verified(shop, name, standalone):
     scratch = Target(standalone.address, ROOT)
-    return check_archive(shop.bucket, backup_named(shop, name), scratch, lambda: (shop.addresses, ROOT))
+    return check_archive(shop.bucket, backup_named(shop, name), scratch, lambda: (shop.addresses, ROOT), compare=None)
 
 
 def catch_up(shop):
@@ -145,7 +148,7 @@ def test_a_reset_is_found_if_nothing_was_archived_before_it(shop):
     shop.bucket.delete(shop.archive.manifest_key(0))
     insert(shop, 1)
     logs = read_logs(shop.addresses, ROOT)
-    shop.archive = open_history(shop.bucket, shop.archive.history, logs, credentials=ROOT)
+    shop.archive = open_history(shop.bucket, shop.archive.history, logs, credentials=ROOT, restored="")
     known = shop.archive.extent().last.known
     reset_gtids(shop.primary)
     overtake(shop, known)

@@ -195,7 +195,7 @@ def test_every_acknowledged_write_is_archived_once_after_twenty_kills(make_world
     world.assert_complete()
     found, last = [], world.archive.extent().last
     for piece in world.archive.pieces(range(1, last.number + 1)):
-        with open_file(world.bucket, piece, None) as file:
+        with open_file(world.bucket, piece, None, content=None) as file:
             found += map(int, re.findall(rb"<write (\d+)>", file.read()))
     acknowledged = writing.result()
     print(f"{len(acknowledged)} writes acknowledged, {len(found)} archived in {last.number} pieces")
@@ -212,7 +212,9 @@ def test_evicted_archiver_exits_with_retry_code(make_world):
 
 def test_fork_blocks_recovery_to_latest_until_new_history_has_a_backup(make_world):
     def plan():
-        return find_plan(world.bucket, "latest", "demo", "tiphys", RecoveryTarget(), world.kube, "copy")
+        return find_plan(
+            world.bucket, "latest", "demo", "tiphys", RecoveryTarget(), world.kube, into="copy", location=None
+        )
 
     def back_up_demo():
         selection = Selection(exclude_users=(ROOT.user,))

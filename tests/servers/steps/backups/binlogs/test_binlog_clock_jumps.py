@@ -30,7 +30,17 @@ def test_recovery_across_a_future_commit_has_the_right_rows_or_advises_a_gtid(so
     def restored_rows(given):
         target = parse_target(given.get("until"), given.get("until-gtid"), given.get("before-gtid"), None)
         origin = given["from-cluster"]
-        plan = find_plan(source.bucket, given["backup"], origin, "tiphys", target, into="copy", parameters=given)
+        plan = find_plan(
+            source.bucket,
+            given["backup"],
+            origin,
+            "tiphys",
+            target,
+            into="copy",
+            parameters=given,
+            kube=None,
+            location=None,
+        )
         empty(copy)
         recover(Target(copy.address, ROOT), plan)
         return sql(copy, "SELECT COUNT(*) FROM app.orders")[0][0]
@@ -69,4 +79,6 @@ def test_backup_ends_the_warning_about_a_future_commit_of_an_earlier_release(arc
     made.back_up(3)
     assert not status().clock_warning
     target = RecoveryTarget(until=made.now - made.interval)
-    assert find_plan(archive_bucket, oldest, made.cluster, "tiphys", target).gtids == made.gtids(1, 5)
+    assert find_plan(
+        archive_bucket, oldest, made.cluster, "tiphys", target, kube=None, location=None
+    ).gtids == made.gtids(1, 5)

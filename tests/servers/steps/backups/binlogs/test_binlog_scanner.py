@@ -67,7 +67,7 @@ def compare(server, bucket, seed, variants):
     assert_replays_alike(cluster.plan(skip=skipped.gtids))
     batched = []
     for piece in filter(lambda piece: piece.file, map(cluster.archive.piece, plan.numbers)):
-        with open_file(bucket, piece, None) as file:
+        with open_file(bucket, piece, None, content=None) as file:
             log = file.read().removeprefix(MAGIC)
         batched += assert_scans_alike(log, CHUNK_BYTES)
         for _ in range(variants):

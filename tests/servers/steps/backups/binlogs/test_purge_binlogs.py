@@ -150,7 +150,9 @@ def test_archive_keeps_what_it_lacks(group, kube, empty_bucket, monkeypatch):
     archived = Archived(group, empty_bucket)
     write_files(group, 1)
     history = history_of(kube.cluster("demo"), GROUP, ROOT.user)
-    archived.archive = open_history(empty_bucket, history, read_logs(archived.addresses, ROOT))
+    archived.archive = open_history(
+        empty_bucket, history, read_logs(archived.addresses, ROOT), restored="", credentials=None
+    )
     needed = names(group[0])[-1]
     write_files(group, 2)
     assert "the archive lacks 2 transactions" in purge().plan and names(group[0])[0] == needed

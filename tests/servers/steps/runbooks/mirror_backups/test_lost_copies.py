@@ -275,7 +275,7 @@ def test_listed_periods_end_at_a_loss_in_the_first_bucket(site):
     assert not as_stored(extent, backups, [])[0].last.gaps
     assert [gap.gtids for gap in as_stored(extent, backups, [], check_all=True)[0].last.gaps] == [lost.gtids]
     site.source.delete(f"backups/{newest}/rows.zst")
-    spans, [damage] = backup_spans(site.source, backups)
+    spans, [damage] = backup_spans(site.source, backups, keys=None)
     assert {name: span.end for name, span in spans.items()} == {older: before_loss.newest} and newest in damage
 
 

@@ -144,7 +144,7 @@ def test_approved_recovery_may_replay_more_transactions(shop, approve, monkeypat
         shop.catch_up()
         plans.append(shop.plan())
     shop.commit("DROP SCHEMA app")
-    monkeypatch.setattr("steps.runbooks.restore.choice.find_plan", lambda *_: plans.pop(0))
+    monkeypatch.setattr("steps.runbooks.restore.choice.find_plan", lambda *_, **__: plans.pop(0))
     # The source serves as the target here, so it has already executed the archived transactions.
     monkeypatch.setattr("steps.backups.recovery.run._beyond_backup", lambda *_, none=plans[0].skipped: none)
     monkeypatch.setattr("steps.backups.recovery.run._replay", lambda *_: die())
@@ -163,7 +163,7 @@ def run_recovery(shop, monkeypatch):
     monkeypatch.setattr("steps.backups.recovery.run._beyond_backup", lambda _, plan: plan.gtids - plan.gtids)
     monkeypatch.setattr("steps.backups.recovery.conflicts.replay_relaxed", lambda *_: die())
     monkeypatch.setenv("TIPHYS_BINLOG_SUMMARIES", "false")
-    return lambda plan: monkeypatch.setattr("steps.runbooks.restore.choice.find_plan", lambda *_: plan)
+    return lambda plan: monkeypatch.setattr("steps.runbooks.restore.choice.find_plan", lambda *_, **__: plan)
 
 
 def pass_on_summaries(monkeypatch, outputs):

@@ -68,7 +68,9 @@ def logged(capsys, event):
 def plan(bucket, backup="latest", created=None, into="copy", **target):
     live = created and {"metadata": {"creationTimestamp": created.isoformat()}}
     kube = SimpleNamespace(namespace="tiphys", find_cluster=lambda _: live and Cluster(live))
-    return recovery_target.find_plan(bucket, backup, "shop", "tiphys", RecoveryTarget(**target), kube, into)
+    return recovery_target.find_plan(
+        bucket, backup, "shop", "tiphys", RecoveryTarget(**target), kube, into=into, location=None
+    )
 
 
 def resolve(bucket, backup="latest"):

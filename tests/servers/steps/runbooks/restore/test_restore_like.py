@@ -79,7 +79,11 @@ def dumps(bucket):
     cipher, files = Cipher.new(Keyring.read(KEY), ENCRYPTED), {}
     for path in SAMPLE_DUMP.iterdir():
         bucket.put(backup_prefix(PLAIN) + path.name, path.read_bytes())
-    plain = write_manifest(bucket, PLAIN, Origin("shop", "tiphys"))
+    plain = write_manifest(
+        bucket,
+        PLAIN,
+        Origin("shop", "tiphys"),
+    )
     for name, file in plain.files.items():
         content = cipher.seal(name, bucket.get(backup_prefix(PLAIN) + name))
         bucket.put(backup_prefix(ENCRYPTED) + name, content)
@@ -120,7 +124,7 @@ def deploy(kube, like="backup", clone="auto", **values):
     from_backup = {"start_with": found.servers, "version": found.version, "mycnf": found.overrides}
     run(create_copy, like=like, **{**values, **from_backup})
     request = ClusterRequest(found.servers, found.routers, found.version, found.mycnf, found.storage)
-    assert create_or_update(kube, "copy", request) == "unchanged"
+    assert create_or_update(kube, "copy", request, earlier=None) == "unchanged"
     return kube.cluster("copy")
 
 
@@ -175,9 +179,9 @@ def test_copy_is_reported_as_created_only_by_the_run_that_created_it(kube, back_
     request = ClusterRequest(found.servers, found.routers, found.version, found.mycnf, found.storage)
     monkeypatch.setenv("TIPHYS_WORKFLOW", "restore-first")
     run(create_copy, like="backup", start_with=found.servers, version=found.version)
-    assert create_or_update(kube, "copy", request) == "created"
+    assert create_or_update(kube, "copy", request, earlier=None) == "created"
     monkeypatch.setenv("TIPHYS_WORKFLOW", "restore-second")
-    assert create_or_update(kube, "copy", request) == "unchanged"
+    assert create_or_update(kube, "copy", request, earlier=None) == "unchanged"
 
 
 def test_all_missing_objects_are_named_before_anything_is_created(kube, back_up):
@@ -214,7 +218,7 @@ def test_like_without_a_spec_is_an_error(kube, back_up, like, message):
 
 def test_like_is_refused_for_an_existing_cluster_and_without_create(kube, back_up):
     back_up(chart_cluster())
-    create_or_update(kube, "copy", ClusterRequest(1, 0))
+    create_or_update(kube, "copy", ClusterRequest(1, 0), earlier=None)
     with pytest.raises(Refused, match="like applies only to a new cluster"):
         deploy(kube)
     with pytest.raises(BadParameters, match="Set create=true"):

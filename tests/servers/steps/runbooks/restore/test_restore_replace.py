@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from steps.backups.dump_format.coverage import COMPLETE
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading import objects as load_objects
@@ -102,7 +103,9 @@ def begin_legacy_restore(connection: Any, folder: Path = SAMPLE_DUMP) -> None:
     """
     plan = read_plan(FolderSource(folder), ["shop"])
     restore_id = uuid.uuid4().hex
-    moves = displaced_tables.plan_moves(connection, plan.scope, read_existing_objects(connection), restore_id)
+    moves = displaced_tables.plan_moves(
+        connection, plan.scope, read_existing_objects(connection), restore_id, coverage=COMPLETE
+    )
     restore_state.begin_restore(connection, plan, "", False, [], gtids="not-new", aside=moves, restore_id=restore_id)
 
 
@@ -298,7 +301,7 @@ def test_long_schema_names_with_common_prefix_get_distinct_names(connection: Any
         query(connection, f"CREATE SCHEMA {schema}")
         query(connection, f"CREATE TABLE {schema}.t (id INT PRIMARY KEY)")
     moves = displaced_tables.plan_moves(
-        connection, Scope(frozenset(schemas)), read_existing_objects(connection), "0" * 32
+        connection, Scope(frozenset(schemas)), read_existing_objects(connection), "0" * 32, coverage=COMPLETE
     )
     new_names = [move.name for move in moves if move.kind == "schema"]
     assert len(set(new_names)) == 3 and max(map(len, new_names)) <= 64

@@ -99,7 +99,7 @@ def test_refused_recovery_records_nothing(shop, disk, monkeypatch):
     shop.commit("INSERT INTO app.t VALUES (3)")
     shop.catch_up()
     plan = shop.plan()
-    monkeypatch.setattr("steps.runbooks.restore.choice.find_plan", lambda *_: plan)
+    monkeypatch.setattr("steps.runbooks.restore.choice.find_plan", lambda *_, **__: plan)
     shop.commit("DROP SCHEMA app")
     disk.free = 0
     with pytest.raises(Refused, match="has 0 B free"):

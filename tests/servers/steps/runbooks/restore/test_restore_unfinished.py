@@ -125,7 +125,7 @@ def test_recovery_is_unfinished_until_its_replay_ends(shop, monkeypatch):
     shop.catch_up()
     shop.commit("DROP SCHEMA app")
     plan = shop.plan()
-    monkeypatch.setattr("steps.runbooks.restore.choice.find_plan", lambda *_: plan)
+    monkeypatch.setattr("steps.runbooks.restore.choice.find_plan", lambda *_, **__: plan)
     # The source serves as the target here, so it has already executed the archived transactions.
     monkeypatch.setattr("steps.backups.recovery.run._beyond_backup", lambda *_: plan.gtids - plan.gtids)
     monkeypatch.setattr("steps.backups.recovery.run._replay", lambda *_: die())
@@ -146,7 +146,7 @@ def test_new_cluster_is_not_backed_up_before_its_load_begins(shop, kube, monkeyp
     found = step(find_backup, shop, "backup=latest", "servers=1")
     assert leased(shop) == [shop.first]
     monkeypatch.setenv(restore_request.VARIABLE, found.request)
-    create_or_update(kube, "new", DEFAULT_REQUEST)
+    create_or_update(kube, "new", DEFAULT_REQUEST, earlier=None)
     kube.annotate("innodbclusters", shop.name, kube.cluster("new")["metadata"]["annotations"])
     assert printed(shop)[0][1:] == [f"backup={shop.first}", "servers=1", "create=true", "routers=0"]
     shop.back_up()

@@ -82,9 +82,11 @@ def test_scratch_cluster_copies_source_spec_and_is_owned_by_workflow(kube: Kube)
 
 
 def test_scratch_cluster_can_be_created_without_the_source_cluster(kube: Kube) -> None:
-    created = scratch_cluster("verify-x-1", "w", None, None, order("gone"))
+    created = scratch_cluster("verify-x-1", "w", None, None, order("gone"), stored=None, profiles=None)
     assert "version" not in created["spec"] and "ownerReferences" not in created["metadata"]
-    of_the_backup = scratch_cluster("verify-x-1", "w", None, None, order("gone", server_version="9.7.4-commercial"))
+    of_the_backup = scratch_cluster(
+        "verify-x-1", "w", None, None, order("gone", server_version="9.7.4-commercial"), stored=None, profiles=None
+    )
     assert of_the_backup["spec"]["version"] == "9.7.4"
     assert create_or_resume(kube, order("gone", "by-hand"), "by-hand")["metadata"]["name"] == scratch_name(
         "gone", "by-hand"

@@ -85,7 +85,9 @@ def test_damaged_or_encrypted_header_is_not_guessed(head):
 def advice(volume, *readers, files=FILES):
     state = Survey([Server("db-0", "", Credentials("root", ""), files=files)], readers)
     (finding,) = [
-        each for each in judge_storage([replace(volume, remedy=remedy("db", volume, state))]) if "%" in each.seen
+        each
+        for each in judge_storage([replace(volume, remedy=remedy("db", volume, state, namespace=""))])
+        if "%" in each.seen
     ][:1]
     return finding.run
 

@@ -58,7 +58,7 @@ GOOD: list[tuple[Any, list[tuple[Any, ...]]]] = [
 
 @pytest.mark.parametrize(("expect", "rows"), GOOD)
 def test_expected_result_has_no_mismatch(expect: Any, rows: list[tuple[Any, ...]]) -> None:
-    assert mismatch(expect, rows, SNAPSHOT_TIME) == ""
+    assert mismatch(expect, rows, SNAPSHOT_TIME, written=None) == ""
 
 
 BAD: list[tuple[Any, list[tuple[Any, ...]], str]] = [
@@ -88,7 +88,9 @@ BAD: list[tuple[Any, list[tuple[Any, ...]], str]] = [
 
 @pytest.mark.parametrize(("expect", "rows", "message"), BAD)
 def test_unexpected_result_is_explained(expect: Any, rows: list[tuple[Any, ...]], message: str) -> None:
-    assert mismatch(expect, rows, SNAPSHOT_TIME).startswith(message) or message in mismatch(expect, rows, SNAPSHOT_TIME)
+    assert mismatch(expect, rows, SNAPSHOT_TIME, written=None).startswith(message) or message in mismatch(
+        expect, rows, SNAPSHOT_TIME, written=None
+    )
 
 
 def test_long_results_are_abbreviated() -> None:
