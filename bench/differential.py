@@ -35,9 +35,9 @@ if delay:
 if kind == "pages":
     delta._compress_against = lambda old, new: frames.new_compressor().compress(new)
 member = Member(server, address, 3306, "ONLINE", "PRIMARY", "", "bench-0", address)
-print(back_up(Topology(name, 1, (member,), member, True), root, bucket, "bench", Selection(), parallel=4,
+print(back_up(BackupJob(Topology(name, 1, (member,), member, True), root, bucket, "bench", Selection(), parallel=4,
     keyring=Keyring.read(os.environ), physical=True, differential=kind != "full",
-    base_age_days=0 if kind == "base" else 7)[0].name, flush=True)
+    base_age_days=0 if kind == "base" else 7))[0].name, flush=True)
 """
 
 

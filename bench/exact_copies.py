@@ -43,7 +43,7 @@ from steps.backups.restoring.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.s3.bucket import Bucket
 from steps.clients.mysql.connection import Credentials
-from steps.runbooks.backup.step import BackupJob, back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 
 action, address, name, room, *login = sys.argv[1:]
 ROOT = Credentials(*login)

@@ -41,7 +41,7 @@ from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.operations.join_guard import guarding_joins
 from steps.cluster.operations.join_guard_event import reconcile_guard_events
 from steps.cluster.state.topology import read_topology
-from steps.runbooks.backup.step import BackupJob, back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.check_cluster.step import check_one
 from tests.help.backups.binlogs import Archived, sql
 from tests.help.backups.physical import CLONING, KEY, s3_environment

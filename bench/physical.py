@@ -56,12 +56,6 @@ from steps.backups.dump_format.source import S3Source
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket
 """
-RELEASED_IMPORTS = """
-from steps.backup.step import Member, Selection, Topology, back_up
-from steps.dumps.encryption import Keyring
-from steps.mysql.connection import Credentials
-from steps.s3.bucket import Bucket
-"""
 PRELUDE = """
 import atexit, os, sys, time
 address, root, name = sys.argv[1], Credentials("root", os.environ["MYSQL_PWD"]), sys.argv[2]
@@ -71,12 +65,12 @@ atexit.register(lambda: print(time.process_time(), repr(open("/proc/self/status"
 BACKUP_IMPORTS = """
 from steps.backups.dump_format.server_schema import Selection
 from steps.cluster.state.topology import Member, Topology
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 """
 BACK_UP = """
 member = Member("id", address, 3306, "ONLINE", "PRIMARY", "", "bench-0", address)
-print(back_up(Topology(name, 1, (member,), member, True), root, bucket, "bench", Selection(), parallel=4,
-    keyring=Keyring.read(os.environ), physical=name != "logical")[0].name, flush=True)
+print(back_up(BackupJob(Topology(name, 1, (member,), member, True), root, bucket, "bench", Selection(), parallel=4,
+    keyring=Keyring.read(os.environ), physical=name != "logical"))[0].name, flush=True)
 """
 SERVE = """
 from steps.backups.physical.donor import PhysicalBackup, serve
@@ -112,7 +106,7 @@ def step(result: dict[str, Any], code: str, *arguments: str, release: Path | Non
 
     If `release` is given, the subprocess imports `steps` from that folder.
     """
-    command = [sys.executable, "-c", (RELEASED_IMPORTS if release else IMPORTS) + PRELUDE + code, *arguments]
+    command = [sys.executable, "-c", IMPORTS + PRELUDE + code, *arguments]
     with subprocess.Popen(command, cwd=release, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         yield process.stdout.readline().strip()
         process.stdin.close()
@@ -213,7 +207,7 @@ def main(  # noqa: C901
         expected, backups = contents(SOURCE), {}
 
         def back_up(kind: str, release: Path | None = None) -> Figures:
-            result, code = results[f"{kind}_backup"], BACK_UP if release else BACKUP_IMPORTS + BACK_UP
+            result, code = results[f"{kind}_backup"], BACKUP_IMPORTS + BACK_UP
             with measured(result, server=source), step(result, code, SOURCE, kind, release=release) as backups[kind]:
                 pass
             result["stored_mb"] = round(sum(bucket.keys(f"backups/{backups[kind]}/").values()) / 1e6)

@@ -38,7 +38,7 @@ from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.state.topology import majority_topology, read_views
-from steps.runbooks.backup.step import BackupJob, back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.load_sample_data.data import TABLES
 from steps.runbooks.load_sample_data.load import DataSet
 from steps.runbooks.load_sample_data.step import fill

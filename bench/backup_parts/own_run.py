@@ -19,7 +19,7 @@ from steps.backups.encryption import Keyring
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
 from steps.clients.s3.bucket import Bucket
-from steps.runbooks.backup.step import BackupJob, back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.server import alone
 from tests.help.mysql.group import ROOT
 

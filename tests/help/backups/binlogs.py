@@ -24,7 +24,7 @@ from steps.runbooks.archive_binlogs.archiver import Archiver
 from steps.runbooks.archive_binlogs.history import end_history, history_of, open_history
 from steps.runbooks.archive_binlogs.monitor import Monitor
 from steps.runbooks.archive_binlogs.step import create_account
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.server import alone, wait_for_a_free_name
 from tests.help.mysql.group import GROUP, ROOT
 from tests.help.waiting import eventually
@@ -82,7 +82,9 @@ class Archived:
         self._caught_up_to = None
         chosen = Selection(exclude_users=(ROOT.user,), **selection)
         topology = alone(self.primary.address, self.name)
-        return back_up(topology, ROOT, self.bucket, "tiphys", chosen, parallel=1, keyring=self.keyring)[0].name
+        return back_up(BackupJob(topology, ROOT, self.bucket, "tiphys", chosen, parallel=1, keyring=self.keyring))[
+            0
+        ].name
 
     @contextmanager
     def archiving(self, max_lag=1.0):

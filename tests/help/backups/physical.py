@@ -15,7 +15,7 @@ from steps.backups.physical.recorder import Recorder
 from steps.backups.physical.stored import PhysicalBackup
 from steps.clients.mysql.connection import query, quoted, session
 from steps.clients.s3.inventory import list_uploads
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.server import QUICK, alone, test_address, unique_cluster
 from tests.help.mysql.group import ROOT, SETTINGS, Server, free_ports
 from tiphys.local.mysql import packages as mysql_packages
@@ -67,7 +67,9 @@ def fill(address, table, megabytes):
 def take(bucket, address=SOURCE, cluster="", **options):
     """Take a physical backup, and return its manifest."""
     options = {"parallel": 3, "keyring": Keyring.read(KEY), "physical": True, **options}
-    return back_up(alone(address, cluster or unique_cluster()), ROOT, bucket, "tiphys", Selection(), **options)[0]
+    return back_up(
+        BackupJob(alone(address, cluster or unique_cluster()), ROOT, bucket, "tiphys", Selection(), **options)
+    )[0]
 
 
 def opened(bucket, name):

@@ -18,7 +18,7 @@ from steps.backups.dump_format.source import FolderSource, S3Source, read_all
 from steps.clients.mysql import driver
 from steps.clients.mysql.connection import query, quoted
 from steps.clients.s3.bucket import Bucket
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.server import alone
 from tests.help.killing import Killed
 from tests.help.mysql.group import ROOT
@@ -35,7 +35,9 @@ def backup_of(address: str, bucket: Bucket, folder: Path) -> FolderSource:
     """Back up a server, and copy the backup into a folder."""
     # Use a random cluster name, so that two backups in the same second get different names.
     topology = alone(address, f"c{uuid.uuid4().hex[:8]}")
-    name = back_up(topology, ROOT, bucket, "tiphys", Selection(exclude_users=("root", "repl")), parallel=2)[0].name
+    name = back_up(BackupJob(topology, ROOT, bucket, "tiphys", Selection(exclude_users=("root", "repl")), parallel=2))[
+        0
+    ].name
     source = S3Source(bucket, backup_prefix(name))
     for file in source.files():
         (folder / file).write_bytes(read_all(source, file))

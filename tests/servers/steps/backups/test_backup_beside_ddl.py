@@ -24,8 +24,8 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.state.topology import majority_topology, read_views
 from steps.core.errors import Temporary
 from steps.core.rate_limit import RateLimiter
+from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.backup.operator.job import protect_members
-from steps.runbooks.backup.step import back_up
 from steps.runbooks.verify_backup import source as verify_source
 from tests.help.backups.physical import KEY, at_stage
 from tests.help.backups.recovery import empty
@@ -119,7 +119,7 @@ class Backup:
         self._source = self.topology.member_in_pod(server).address
         arguments = self.topology, ROOT, self.bucket, "tiphys", Selection(("shop",), exclude_users=("*",))
         with ThreadPoolExecutor(1) as pool:
-            self._future = pool.submit(back_up, *arguments, parallel=1, server=server)
+            self._future = pool.submit(back_up, BackupJob(*arguments, parallel=1, server=server))
             try:
                 self.wait_until_paused()
                 yield
@@ -349,7 +349,7 @@ def cloning_group(tmp_path):
 
 def physical_backup(servers, bucket, pod):
     arguments = topology_of([server.address for server in servers]), ROOT, bucket, "tiphys", Selection()
-    return back_up(*arguments, parallel=1, keyring=Keyring.read(KEY), physical=True, server=pod)[0]
+    return back_up(BackupJob(*arguments, parallel=1, keyring=Keyring.read(KEY), physical=True, server=pod))[0]
 
 
 @pytest.mark.soak

@@ -25,7 +25,7 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import query, quoted
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.state.topology import majority_topology, read_views
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.sample_dump import SAMPLE_DUMP
 from tests.help.backups.server import unique_cluster
 from tests.help.mysql.features import without_vectors
@@ -111,7 +111,9 @@ def dumped(bucket: Bucket, include: str, bytes_per_chunk: int = 512_000) -> tupl
     views, unreachable = read_views({"demo-0": MEMBER}, ROOT)
     topology = majority_topology(unique_cluster(), 1, views, unreachable)
     selection = Selection((include,), exclude_users=("root", "repl"))
-    manifest, _ = back_up(topology, ROOT, bucket, "tiphys", selection, parallel=2, bytes_per_chunk=bytes_per_chunk)
+    manifest, _ = back_up(
+        BackupJob(topology, ROOT, bucket, "tiphys", selection, parallel=2, bytes_per_chunk=bytes_per_chunk)
+    )
     prefix = backup_prefix(manifest.name)
     return manifest, {key.removeprefix(prefix): bucket.get(key) for key in bucket.keys(prefix)}
 

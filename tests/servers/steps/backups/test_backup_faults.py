@@ -29,7 +29,7 @@ from steps.clients.s3 import retry
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.runbooks.backup.decrypt import FolderTarget, PrefixTarget, decrypt_files
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.verify_backup.objects import check_objects
 from tests.help.backups.keys import new_key
 from tests.help.backups.server import alone
@@ -112,7 +112,9 @@ def no_backups(direct: Bucket) -> None:
 def backup(server: Server, bucket: Bucket, keyring: Keyring | None = None) -> Manifest:
     topology = alone(server.address)
     selection = Selection(("shop",), exclude_users=("root", "repl"))
-    return back_up(topology, ROOT, bucket, "tiphys", selection, parallel=2, keyring=keyring, memory=MEMORY)[0]
+    return back_up(BackupJob(topology, ROOT, bucket, "tiphys", selection, parallel=2, keyring=keyring, memory=MEMORY))[
+        0
+    ]
 
 
 @pytest.fixture(scope="module")

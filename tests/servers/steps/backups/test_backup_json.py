@@ -18,7 +18,7 @@ from steps.backups.loading import json_documents, rows
 from steps.backups.loading.chunk_stream import DamagedChunk
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
-from steps.runbooks.backup.step import BackupJob, back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.verify_backup.content import compare_tables
 from tests.help.backups.binlogs import sql
 from tests.help.backups.keys import new_key

@@ -16,7 +16,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.server import STANDALONE, alone, unique_cluster
 from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from tests.help.mysql.group import ROOT, Server
@@ -56,7 +56,9 @@ def test_each_table_costs_a_few_queries_and_no_new_connection(
 
             def backup() -> None:
                 topology = alone(STANDALONE, unique_cluster())
-                manifests.append(back_up(topology, ROOT, bucket, "tiphys", Selection(("many",)), parallel=2)[0])
+                manifests.append(
+                    back_up(BackupJob(topology, ROOT, bucket, "tiphys", Selection(("many",)), parallel=2))[0]
+                )
 
             def restore() -> None:
                 source = S3Source(bucket, backup_prefix(manifests[0].name))

@@ -15,7 +15,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, quoted, session
 from steps.clients.s3.bucket import Bucket
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.server import STANDALONE, alone
 from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from tests.help.mysql.features import has_feature, if_feature, require_feature
@@ -126,7 +126,7 @@ def found(server: Server, bucket: Bucket) -> Iterator[tuple[dict[str, Any], dict
             query(connection, statement)
         before = read_objects(connection)
         selection = Selection(exclude_users=("root", "repl"))
-        manifest, _ = back_up(alone(STANDALONE), ROOT, bucket, "tiphys", selection, parallel=2)
+        manifest, _ = back_up(BackupJob(alone(STANDALONE), ROOT, bucket, "tiphys", selection, parallel=2))
         for schema in SCHEMAS:
             query(connection, f"DROP SCHEMA {quoted(schema)}")
         for user, host in query(connection, f"SELECT user, host FROM mysql.user WHERE {TEST_USERS}"):

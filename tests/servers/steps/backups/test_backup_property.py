@@ -20,7 +20,7 @@ from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.server import STANDALONE, alone
 from tests.help.backups.server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from tests.help.mysql.features import if_feature
@@ -112,7 +112,7 @@ def round_trip(connection: Any, bucket: Bucket, *, chunk: int, parallel: int, in
     """Back up the whole server, drop every schema, and restore the backup."""
     selection = Selection(exclude_users=("root", "repl"))
     manifest, _ = back_up(
-        alone(STANDALONE), ROOT, bucket, "tiphys", selection, parallel=parallel, bytes_per_chunk=chunk
+        BackupJob(alone(STANDALONE), ROOT, bucket, "tiphys", selection, parallel=parallel, bytes_per_chunk=chunk)
     )
     clear(connection)
     source = S3Source(bucket, backup_prefix(manifest.name))
@@ -250,7 +250,9 @@ def regression_backup(connection: Any, bucket: Bucket) -> Iterator[tuple[S3Sourc
             query(connection, statement.format(number))
         before.append(table_state(connection, number))
     selection = Selection(exclude_users=("root", "repl"))
-    manifest, _ = back_up(alone(STANDALONE), ROOT, bucket, "tiphys", selection, parallel=2, bytes_per_chunk=20)
+    manifest, _ = back_up(
+        BackupJob(alone(STANDALONE), ROOT, bucket, "tiphys", selection, parallel=2, bytes_per_chunk=20)
+    )
     clear(connection)
     yield S3Source(bucket, backup_prefix(manifest.name)), before
     clear(connection)

@@ -24,7 +24,7 @@ from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, query, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.operations import partial_revokes
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.server import alone, unique_cluster
 from tests.help.mysql.group import MEMBER, ROOT, Server
 from tests.help.mysql.random_schema_setup import REGRESSIONS, SEED, TARGET_SETTINGS, clear
@@ -56,7 +56,9 @@ def round_trip(admin: Any, bucket: Bucket, statements: Iterable[str], settings: 
     # Grants on dropped tables and columns cannot be restored, because GRANT requires the object to exist.
     expected = {key: value for key, value in as_restored(before).items() if key[-1] != "dropped"}
     topology = alone(MEMBER, unique_cluster())
-    backup, _ = back_up(topology, ROOT, bucket, "tiphys", Selection(exclude_users=("root", "repl")), parallel=2)
+    backup, _ = back_up(
+        BackupJob(topology, ROOT, bucket, "tiphys", Selection(exclude_users=("root", "repl")), parallel=2)
+    )
     clear(admin)
     for setting in settings:
         query(admin, f"SET GLOBAL {setting}")
@@ -100,7 +102,7 @@ def test_non_innodb_tables_are_restored_into_a_group(admin, bucket):
     ):
         query(admin, statement)
     topology = alone(MEMBER, unique_cluster())
-    backup, _ = back_up(topology, ROOT, bucket, "tiphys", Selection(("old",)), parallel=2)
+    backup, _ = back_up(BackupJob(topology, ROOT, bucket, "tiphys", Selection(("old",)), parallel=2))
     clear(admin)
     source = S3Source(bucket, backup_prefix(backup.name))
     assert restore_from(source, Target(MEMBER, ROOT), name=backup.name, only=["old"]).verdict == "complete"

@@ -34,7 +34,7 @@ from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.core.errors import BadParameters, StepError, Temporary
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help import PROJECT
 from tests.help.backups.server import STANDALONE, alone, unique_cluster
 from tests.help.backups.server import standalone_connection as standalone_connection  # Imported as a pytest fixture.
@@ -46,7 +46,7 @@ from tests.help.waiting import eventually
 def backed_up(bucket: Bucket, *include: str, **options: Any) -> Manifest:
     selection = Selection(include, exclude_users=("*",))
     topology = alone(STANDALONE, unique_cluster())
-    return back_up(topology, ROOT, bucket, "tiphys", selection, **({"parallel": 3} | options))[0]
+    return back_up(BackupJob(topology, ROOT, bucket, "tiphys", selection, **({"parallel": 3} | options)))[0]
 
 
 def lines(bucket: Bucket, manifest: Manifest, base: str) -> list[list[bytes]]:
@@ -269,7 +269,7 @@ CHILD = """
 import json, re, sys
 from pathlib import Path
 sys.path.insert(0, {folder!r})
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from steps.backups.dump_format.server_schema import Selection
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model import client
@@ -277,8 +277,9 @@ import kubernetes.client, kubernetes.dynamic
 from tests.help.backups.server import alone
 from tests.help.mysql.group import ROOT
 address, schema, rate, memory, parallel = sys.argv[1:6]
-made, _ = back_up(alone(address), ROOT, Bucket.from_environment(connections=40), "tiphys",
+job = BackupJob(alone(address), ROOT, Bucket.from_environment(connections=40), "tiphys",
     Selection((schema,), exclude_users=("*",)), parallel=int(parallel), rate_limit=float(rate), memory=int(memory))
+made, _ = back_up(job)
 # ru_maxrss is not used because a child inherits it from its parent, which here is the whole test run.
 peak = int(re.search(r"VmHWM:\\s+(\\d+) kB", Path("/proc/self/status").read_text())[1]) / 1024
 print(json.dumps([made.name, made.rows, peak]))
@@ -488,7 +489,7 @@ def test_concurrent_backups_with_the_same_name_never_share_a_folder(
         selection = Selection(("keyed",), exclude_users=("*",))
         try:
             results[namespace], _ = back_up(
-                alone(STANDALONE), ROOT, RacingBucket(bucket, both), namespace, selection, parallel=1
+                BackupJob(alone(STANDALONE), ROOT, RacingBucket(bucket, both), namespace, selection, parallel=1)
             )
         except StepError as error:
             results[namespace] = error

@@ -11,7 +11,7 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.backups.encryption import Keyring
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help import PROJECT
 from tests.help.backups.differentials import (
     CLUSTER,
@@ -112,7 +112,7 @@ class GroupHistory(History):
         topology = Topology(CLUSTER, 3, members, next(each for each in members if each.role == "PRIMARY"), True)
         options = {"parallel": parallel, "keyring": Keyring.read(KEY), "physical": True, "differential": True}
         wait_for_a_free_name()
-        return back_up(topology, group.ROOT, self.bucket, "tiphys", Selection(), **options)[0]
+        return back_up(BackupJob(topology, group.ROOT, self.bucket, "tiphys", Selection(), **options))[0]
 
 
 @pytest.mark.soak

@@ -35,11 +35,12 @@ from steps.cluster.state.activity.backup_lock import backup_lock_holders
 from steps.cluster.state.operator.accounts import names_in_secrets
 from steps.cluster.state.topology import read_topology
 from steps.core.errors import BadParameters, StepError, TimedOut
+from steps.runbooks.backup.job import BackupJob
+from steps.runbooks.backup.job import back_up as own_backup
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.operator import manifest as operator_manifest
 from steps.runbooks.backup.operator.backup import OperatorBackupRequest, Timeouts
 from steps.runbooks.backup.operator.job import protect_members
-from steps.runbooks.backup.step import back_up as own_backup
 from tests.help.backups.sample_dump import SAMPLE_DUMP
 from tests.help.cluster.installation import US, in_our_pod
 from tests.help.local.pods import Cluster, cluster
@@ -436,7 +437,9 @@ def test_init_db_loads_a_tiphys_backup_into_a_new_cluster(
     kube: Kube, bucket: Bucket, settings: Settings, source: str
 ) -> None:
     topology = read_topology(kube, "src", credentials=ROOT)
-    manifest, _ = own_backup(topology, ROOT, bucket, "tiphys", Selection(exclude_users=("root",)), parallel=2)
+    manifest, _ = own_backup(
+        BackupJob(topology, ROOT, bucket, "tiphys", Selection(exclude_users=("root",)), parallel=2)
+    )
     dump = {"storage": {"s3": s3(settings, prefix=backup_prefix(manifest.name).rstrip("/"))}}
     new_cluster(kube, "copy", initDB={"dump": dump})
     address = online(kube, "copy")

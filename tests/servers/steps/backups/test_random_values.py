@@ -12,7 +12,7 @@ from steps.backups.encryption import Keyring
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query
-from steps.runbooks.backup.step import BackupJob, back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.physical import KEY
 from tests.help.backups.server import STANDALONE, alone, unique_cluster
 from tests.help.backups.server import standalone_connection as standalone_connection

@@ -17,7 +17,7 @@ from steps.core.advice import Risk
 from steps.core.errors import StepError, Temporary
 from steps.orchestration.diagnosis.diagnose import diagnose_cluster
 from steps.orchestration.rollback.step import roll_back_run
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
 from steps.runbooks.switch_primary.step import _SwitchPrimary
 from tests.help.backups.binlogs import sql
@@ -82,7 +82,7 @@ def test_other_failover_is_found_backed_up_as_intended_and_repaired(group, kube,
     switch("demo-2")
     assert sql(group[2], STATUS) == STOPPED, "a switch enables only what ran before it"
     topology = read_topology(kube, "demo", credentials=ROOT)
-    manifest = back_up(topology, ROOT, bucket, "tiphys", Selection(), parallel=1)[0]
+    manifest = back_up(BackupJob(topology, ROOT, bucket, "tiphys", Selection(), parallel=1))[0]
     (schema,) = (each for each in read_plan(S3Source(bucket, backup_prefix(manifest.name))).schemas if each.name == "s")
     assert "PRESERVE ENABLE COMMENT" in schema.ddl and "PRESERVE DISABLE DO DELETE" in schema.ddl
     (finding,) = event_findings(kube)

@@ -14,7 +14,7 @@ from steps.cluster.state.waiting import read_cluster
 from steps.core import advice
 from steps.core.errors import Refused
 from steps.core.registry import find_step
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.binlogs import sql
 from tests.help.backups.server import wait_for_a_free_name
 from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
@@ -58,7 +58,7 @@ def follow(entry):
 def backup(kube, bucket):
     wait_for_a_free_name()
     topology = read_topology(kube, "demo", credentials=ROOT)
-    return back_up(topology, ROOT, bucket, "tiphys", Selection(), parallel=1)[0].name
+    return back_up(BackupJob(topology, ROOT, bucket, "tiphys", Selection(), parallel=1))[0].name
 
 
 def findings(kube):

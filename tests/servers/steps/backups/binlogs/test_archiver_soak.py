@@ -26,7 +26,7 @@ from steps.cluster.model.client import CLUSTER_LABEL
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.core.errors import Refused, StepError
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.binlogs import assert_holds_once, purge, reset_gtids, sql
 from tests.help.backups.server import alone, test_address
 from tests.help.local.apiserver import ApiServer, pod
@@ -218,7 +218,7 @@ def test_fork_blocks_recovery_to_latest_until_new_history_has_a_backup(make_worl
 
     def back_up_demo():
         selection = Selection(exclude_users=(ROOT.user,))
-        return back_up(alone(primary.address), ROOT, world.bucket, "tiphys", selection, parallel=1)[0].name
+        return back_up(BackupJob(alone(primary.address), ROOT, world.bucket, "tiphys", selection, parallel=1))[0].name
 
     world = make_world(1)
     (primary,) = world.members

@@ -10,7 +10,7 @@ from steps.backups.loading.unlogged import never_alone
 from steps.backups.loading.write_set_history import HISTORY
 from steps.backups.restoring.load import restore_from
 from steps.backups.restoring.primary import on_primary
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.binlogs import sql
 from tests.help.backups.server import alone
 from tests.help.cluster.group_cluster import make_cluster
@@ -32,7 +32,7 @@ def test_load_stops_with_the_error_also_in_a_retry_unless_it_is_accepted(kube, b
         for number, server in enumerate((primary, secondary)):
             kube.patch("pods", f"demo-{number}", {"status": {"podIP": server.address}}, subresource="status")
         sql(primary, *TABLE)
-        name = back_up(alone(primary.address), ROOT, bucket, "tiphys", Selection(), parallel=1)[0].name
+        name = back_up(BackupJob(alone(primary.address), ROOT, bucket, "tiphys", Selection(), parallel=1))[0].name
         sql(primary, "DROP SCHEMA s")
         eventually(lambda: sql(secondary, "SELECT @@gtid_executed") == sql(primary, "SELECT @@gtid_executed"), "a drop")
         sql(secondary, "SET GLOBAL super_read_only = OFF, SESSION sql_log_bin = 0", *TABLE)

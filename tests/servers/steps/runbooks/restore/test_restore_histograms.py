@@ -15,7 +15,7 @@ from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster.state.topology import majority_topology, read_views
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.mysql.group import ROOT
 
 pytestmark = pytest.mark.variation
@@ -29,7 +29,7 @@ def test_histograms_come_from_the_primary_and_restore_warns_about_secondaries(gr
         query(primary, "CREATE TABLE s.t (id INT PRIMARY KEY, a INT)")
         query(primary, "ANALYZE TABLE s.t UPDATE HISTOGRAM ON a WITH 4 BUCKETS")
         topology = majority_topology("demo", 3, *read_views(addresses, ROOT))
-        manifest = back_up(topology, ROOT, bucket, "tiphys", Selection(), parallel=1, server="secondary")[0]
+        manifest = back_up(BackupJob(topology, ROOT, bucket, "tiphys", Selection(), parallel=1, server="secondary"))[0]
         assert manifest.pod in ("demo-1", "demo-2")
         query(primary, "DROP SCHEMA s")
         target = Target(group[0].address, ROOT, others=tuple(others))

@@ -22,7 +22,7 @@ from steps.backups.restoring.load import RestoreOutputs, restore_from
 from steps.clients.mysql.connection import query, quoted, session
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.recovery import SECOND_ADDRESS
 from tests.help.backups.server import alone
 from tests.help.mysql.group import ROOT, Server
@@ -57,7 +57,7 @@ def backed_up(connection: Any, bucket: Bucket, statements: Sequence[str], exclud
     selection = Selection(exclude=exclude, exclude_users=("root", "repl"))
     # Use a unique cluster name, so that two backups taken in the same second get different names.
     topology = alone(ADDRESS, f"c{uuid.uuid4().hex[:8]}")
-    name = back_up(topology, ROOT, bucket, "tiphys", selection, parallel=2)[0].name
+    name = back_up(BackupJob(topology, ROOT, bucket, "tiphys", selection, parallel=2))[0].name
     clear(connection)
     return S3Source(bucket, backup_prefix(name))
 

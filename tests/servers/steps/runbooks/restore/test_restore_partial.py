@@ -17,7 +17,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.core.errors import Refused
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.recovery import SECOND_ADDRESS as ADDRESS
 from tests.help.backups.recovery import borrowed
 from tests.help.backups.sample_dump import SAMPLE_DUMP
@@ -52,7 +52,7 @@ def db(second_server):
 
 def backup(bucket, **filters):
     selection = Selection(exclude_users=("root", "repl"), **filters)
-    manifest, _ = back_up(alone(ADDRESS, unique_cluster()), ROOT, bucket, "tiphys", selection, parallel=1)
+    manifest, _ = back_up(BackupJob(alone(ADDRESS, unique_cluster()), ROOT, bucket, "tiphys", selection, parallel=1))
     return S3Source(bucket, backup_prefix(manifest.name))
 
 

@@ -9,7 +9,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
 from steps.backups.swap import replace
 from steps.core.errors import StepError
-from steps.runbooks.backup.step import BackupJob, back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.binlogs import sql
 from tests.help.backups.server import alone, unique_cluster
 from tests.help.mysql.group import ROOT, as_new

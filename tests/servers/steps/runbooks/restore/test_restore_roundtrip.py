@@ -14,7 +14,7 @@ from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, quoted, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.state.topology import majority_topology, read_views
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.mysql.features import without_vectors
 from tests.help.mysql.group import MEMBER, ROOT, Server
 
@@ -93,7 +93,9 @@ def test_backup_and_restore_preserve_rows_definitions_and_grants(server: Server,
         assert all(isinstance(before[table], int) and before[table] for table in TABLES)
         topology = majority_topology("demo", 1, *read_views({"demo-0": MEMBER}, ROOT))
         manifest, _ = back_up(
-            topology, ROOT, moto_bucket, "tiphys", Selection((), (), ("root",)), parallel=2, bytes_per_chunk=20_000
+            BackupJob(
+                topology, ROOT, moto_bucket, "tiphys", Selection((), (), ("root",)), parallel=2, bytes_per_chunk=20_000
+            )
         )
         assert len(manifest.files) > 15
         for schema in (quoted(ODD), "second"):

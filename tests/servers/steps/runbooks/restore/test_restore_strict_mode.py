@@ -12,7 +12,7 @@ from steps.backups.restoring.load import restore_from
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.clients.mysql.held_gtids import executed
 from steps.core.errors import Refused
-from steps.runbooks.backup.step import back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.restore.dry_run import plan_load
 from steps.runbooks.verify_backup.checks import check_data
 from tests.help.backups.binlogs import sql
@@ -32,7 +32,9 @@ def dump_with(source, bucket, tables, *statements):
     creates = [f"CREATE TABLE {name} {definition}" for name, definition in tables.items()]
     plain = f"CREATE TABLE plain (id INT PRIMARY KEY, {TEXTS}) COMMENT 'not ROW_FORMAT=COMPACT'"
     sql(source, "CREATE SCHEMA s", "USE s", "SET innodb_strict_mode = OFF", plain, *creates, *statements)
-    manifest = back_up(alone(source.address, unique_cluster()), ROOT, bucket, "tiphys", Selection(), parallel=1)[0]
+    manifest = back_up(
+        BackupJob(alone(source.address, unique_cluster()), ROOT, bucket, "tiphys", Selection(), parallel=1)
+    )[0]
     return S3Source(bucket, backup_prefix(manifest.name))
 
 

@@ -38,7 +38,7 @@ from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.state.topology import majority_topology, read_views
 from steps.core.errors import BadParameters, StepError, VerdictInvalid
-from steps.runbooks.backup.step import BackupJob, back_up
+from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.verify_backup import checks, server_failure
 from steps.runbooks.verify_backup.checks import check_data
 from steps.runbooks.verify_backup.objects import check_objects
@@ -403,7 +403,7 @@ def test_encrypted_backup_needs_its_key_for_rows_but_not_for_files(
     topology = majority_topology("demo", 1, *read_views({"demo-0": ADDRESS}, ROOT))
     keyring = Keyring.read(os.environ)
     chosen = Selection((), (), ("root",))
-    created, _ = back_up(topology, ROOT, world.bucket, "tiphys", chosen, parallel=2, keyring=keyring)
+    created, _ = back_up(BackupJob(topology, ROOT, world.bucket, "tiphys", chosen, parallel=2, keyring=keyring))
     folder = backup_prefix(created.name)
     found = read_manifest(world.bucket, folder + MANIFEST, created.name)
     assert isinstance(found, Manifest) and found.encryption
