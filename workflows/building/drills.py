@@ -6,11 +6,8 @@ Each pod adds 8 to 10 s to a run, because Argo's controller reconciles a workflo
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any
-
-from hera.workflows import Container, Parameter, Step, Steps, WorkflowTemplate
-from hera.workflows.models import Affinity, ContinueOn, EnvVar
+from hera.workflows import Container, Steps
+from hera.workflows.models import ContinueOn, EnvVar
 from hera.workflows.models import Parameter as ParameterModel
 
 from steps.core.declare import StepCommand
@@ -18,19 +15,17 @@ from steps.drills.measurement import FILE as MEASUREMENT
 from steps.drills.report.step import drill_late_report, drill_report
 from steps.orchestration.rollback.step import roll_back_run
 from workflows.building import forms
-from workflows.building.approval import approval_of, call_preflight
 from workflows.building.containers import (
     ONLY_TEMPORARY,
     REPORT_FOLDER,
     artifact_name,
     call,
     container,
-    output_of,
     prefix_input,
     verbatim,
 )
 from workflows.building.overrides import AFTER_FAILURE
-from workflows.building.pack import runbook, workflow_parameters
+from workflows.building.pack import workflow_parameters
 from workflows.building.rollback import HANDLER
 from workflows.building.sizes import MEASURING, READING
 
@@ -38,61 +33,6 @@ _SUCCEEDED_WITHOUT_UNDO = (
     "{{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded "
     "&& {{steps.drill-undo.status}} != Skipped"
 )
-
-
-def drill_template(
-    name: str,
-    preflight: StepCommand,
-    measure: StepCommand,
-    *,
-    title: str,
-    summary: str,
-    description: str,
-    question: str,
-    found: Sequence[str] = (),
-    affinity: Affinity | None = None,
-    preflight_options: dict[str, Any] | None = None,
-    **options: Any,
-) -> WorkflowTemplate:
-    """Return a drill template. If a run is stopped during the measurement, the exit handler still writes a report.
-
-    Args:
-        preflight: Read-only step that decides whether the drill proceeds and whether it needs approval.
-        measure: Step that injects the fault and measures its effect.
-        title: Title in the template list.
-        summary: One-line summary in the template list.
-        description: Full description, in Markdown.
-        question: Prompt on the approval form.
-        found: Options of `measure` that are set from the preflight outputs of the same names.
-        affinity: Affinity of the measuring pod.
-        preflight_options: Extra arguments to `container` for the preflight step.
-        options: Extra arguments to `runbook`.
-    """
-    with runbook(
-        name,
-        title=title,
-        summary=summary,
-        description=description,
-        parameters=drill_parameters(preflight, measure),
-        on_exit=HANDLER,
-        **options,
-    ) as template:
-        preflight_container = container(preflight, timeout="5m", **(preflight_options or {}))
-        measure_container = measuring_container(measure)
-        measure_container.affinity = affinity
-        report = report_container()
-        undo = undo_on_exit()
-        approval = approval_of(question)
-        with Steps(name="drill", inputs=[Parameter(name=each) for each in found] or None) as drill:
-            call(measure, measure_container, values={each: f"{{{{inputs.parameters.{each}}}}}" for each in found})
-            with drill.parallel():
-                call(drill_report, report, artifacts=measurement_of(measure))
-                release_lock(undo)
-        with Steps(name=name):
-            proceeds = call_preflight(preflight, preflight_container, approval)
-            arguments = [Parameter(name=each, value=output_of(preflight, each)) for each in found]
-            Step(name="drill", template=drill.name, arguments=arguments or None, when=proceeds)
-    return template
 
 
 def drill_parameters(preflight: StepCommand, measure: StepCommand) -> list[ParameterModel]:

@@ -12,7 +12,7 @@ from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.name_pattern import NamePattern, quote_if_needed, suggestion
 from steps.cluster.model.operator.names import METADATA
 from steps.cluster.state.join_guard import OTHER_EVENTS
-from steps.cluster.state.operator.accounts import FIXED_NAMES, is_internal
+from steps.cluster.state.operator.accounts import is_internal
 from steps.cluster.state.restores.scope import ExistingObjects
 from steps.core.errors import BadParameters
 
@@ -28,7 +28,6 @@ SYSTEM_SCHEMAS = (
     "tiphys",
 )
 """Internal schemas of MySQL, the operator and Tiphys. They are not backed up, because every cluster has its own."""
-SYSTEM_USERS = FIXED_NAMES
 
 TABLES_PER_QUERY = 200
 """Maximum number of tables per `information_schema` query, because a schema may have tens of thousands of tables."""

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Any
 
 from steps.backups.binlogs.archive.commit_times import Commit
 from steps.backups.binlogs.archive.documents import DamagedArchive, Piece, iso
@@ -80,10 +79,6 @@ class RecoveryOptions(TargetOptions):
     until_gtid: str | None = option_field(_until_gtid)
     before_gtid: str | None = option_field(_before_gtid)
     skip_gtid: str | None = option_field(_skip_gtid)
-
-
-def recovery_options(function: Callable[..., Any]) -> Any:
-    return _until(_until_gtid(_before_gtid(_skip_gtid(function))))
 
 
 def parse_target(

@@ -40,10 +40,6 @@ def new_volume_advice(cluster: Cluster, pods: list[str], primary: str, reason: s
     ]
 
 
-def resize_command(cluster: str, used_bytes: int, current_bytes: int = 0) -> str:
-    return resize_advice(cluster, "", used_bytes, current_bytes).command("").removesuffix(" --wait")
-
-
 def judge_storage(volumes: Sequence[Volume]) -> list[Finding]:
     """Report disks and claims that are nearly full or could not be read, and claims that are marked for deletion."""
     findings, usages = [], []

@@ -22,8 +22,6 @@ from steps.core.text import counted_or_no
 T = TypeVar("T")
 Evidence = Mapping[tuple[str, str], tuple[int, int]]
 
-ADVICE = "run check-cluster, and follow its advice"
-
 
 @dataclass(frozen=True)
 class MemberComparison:

@@ -127,12 +127,6 @@ def ids(connection: Connection, run: str) -> set[tuple[int, int]]:
     return {(int(client), int(sequence)) for client, sequence in query(connection, sql, (run,))}
 
 
-def drop_if_empty(connection: Connection) -> bool:
-    """Drop `tiphys.ledger` if it is empty, and return whether it was dropped. Also drop the schema if it is empty."""
-    with _exclusive(connection):
-        return _drop_if_only(connection, ())
-
-
 def _create(connection: Connection) -> None:
     for statement in CREATE:
         query(connection, statement)

@@ -22,7 +22,7 @@ from steps.cluster.model.config.native_password import NATIVE_PASSWORD, native_p
 from steps.core.text import join_names
 from steps.runbooks.set_config.settings import Setting
 
-UNKNOWN_VARIABLE, READ_ONLY, NOT_GLOBAL, WRONG_VALUE = 1193, 1238, 1228, 1231
+READ_ONLY, NOT_GLOBAL, WRONG_VALUE = 1238, 1228, 1231
 NO_MODE = "TIPHYS_ONLY_ASKS"
 """A deliberately invalid `sql_mode` that turns a SET statement into a dry run.
 

@@ -19,8 +19,6 @@ from steps.core.documents import lookup
 from tiphys.local.api.label_selectors import requirement_met, selects
 from tiphys.local.api.objects import condition, controller_of, is_deleted, is_finished, labels
 
-HOSTNAME = "kubernetes.io/hostname"
-
 
 @dataclass(frozen=True)
 class Decision:

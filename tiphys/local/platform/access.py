@@ -8,7 +8,6 @@ from typing import Any
 
 import yaml
 
-from steps.clients.kube.bodies import decode_secret
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists
 from tiphys.local.api.objects import opaque_secret
@@ -57,9 +56,3 @@ async def ensure_webhook_secret(kube: Kube) -> bool:
     except AlreadyExists:
         return False
     return True
-
-
-async def webhook_token(kube: Kube) -> str:
-    """Return the bearer token that webhook requests must send."""
-    secret = await kube.get("secrets", WEBHOOK_SECRET, NAMESPACE)
-    return decode_secret(secret)[WEBHOOK_KEY]

@@ -85,18 +85,6 @@ def main_pid(base: Path, shim: int) -> int | None:
     return pid if stat is not None and stat.alive and stat.parent == shim else None
 
 
-def exec_env(home: Path, pod: Mapping[str, Any], container: str) -> dict[str, str]:
-    """Return the environment for a command that runs inside a container (exec, probes and hooks).
-
-    This is the environment of the container's main process plus TIPHYS_MAIN_PID. Commands need that variable because
-    the main process is not PID 1 on the local platform.
-
-    Raises:
-        LaunchError: The container has never been started.
-    """
-    return dict(exec_launch(home, pod, container, []).env)
-
-
 def exec_launch(home: Path, pod: Mapping[str, Any], container: str, argv: Sequence[str]) -> Launch:
     """Return the settings for running `argv` with the container's environment and working directory.
 

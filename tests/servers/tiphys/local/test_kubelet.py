@@ -16,7 +16,7 @@ from tests.help.local.pods import Cluster, cluster, condition, gone, main_status
 from tests.help.waiting import eventually_async
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import Conflict, NotFound
-from tiphys.local.process.launch import LaunchError, exec_env, exec_launch, main_process
+from tiphys.local.process.launch import LaunchError, exec_launch, main_process
 
 pytestmark = pytest.mark.variation
 
@@ -94,7 +94,7 @@ async def test_a_step_runs_once_with_its_environment_and_files(platform: Cluster
     assert condition(ended, "Ready")["status"] == "False"
     launch = platform.folder(created) / "main.launch.json"
     assert launch.stat().st_mode & 0o077 == 0, "the launch file contains secrets"
-    assert exec_env(platform.home, created, "main")["WORD"] == "s3cret"
+    assert exec_launch(platform.home, created, "main", []).env["WORD"] == "s3cret"
     with pytest.raises(LaunchError, match="not been started"):
         exec_launch(platform.home, created, "other", ["true"])
 

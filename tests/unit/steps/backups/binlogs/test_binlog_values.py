@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from steps.backups.binlogs.replay.feed import changed_users, ignored_tables
+from steps.backups.binlogs.replay.feed import changed_users
 from steps.backups.recovery.target import parse_target
 from steps.clients.mysql.binlog.protocol import dump_request, parse_dump_request
 from steps.clients.mysql.gtid import Gtid, GtidSet
@@ -38,11 +38,6 @@ def test_gtid_sets_behave_as_sets(one, other):
 )
 def test_the_accounts_of_a_statement_are_found(statement, users):
     assert changed_users(statement) == users
-
-
-def test_excluded_names_become_replication_filters():
-    added = set(ignored_tables(["old_logs", "`a?`.t?"])) - set(ignored_tables([]))
-    assert added == {r"old\_logs.%", "a?.t_"}
 
 
 @pytest.mark.parametrize("text", ["2020-12-18T10:00:00+09:00", "2020-12-18 01:00 UTC", " 2020-12-18 10:00:00 +0900"])
