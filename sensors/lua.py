@@ -4,12 +4,12 @@ Argo Events' built-in filters match single values and cannot reject unknown keys
 (Argo Events) and Lua 5.1 (the local gateway).
 
 The size of a Sensor is limited (:mod:`sensors.size`), so the code and the rules are stored once, in environment
-variables. `naming`, `normalizing` and `script` return separate scripts for a Sensor with one trigger per runbook.
+variables.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -73,42 +73,6 @@ def _source(file: str) -> str:
     """Return a script without its comments and indentation."""
     lines = [line.strip() for line in Path(__file__).with_name(file).read_text().splitlines()]
     return "".join(f"{line}\n" for line in lines if line and not line.startswith("--"))
-
-
-def normalizing(parameters: Iterable[Parameter]) -> str:
-    """Return the Lua statement that ends a ``transform`` script. It normalizes the parameter values in `event`."""
-    forms = _table({f"[{_value(parameter.name)}]": parameter.form for parameter in parameters})
-    return f'return assert(loadstring(os.getenv("{NORMALIZE}")))(event, {forms})\n'
-
-
-def naming(prefix: str, parameters: Iterable[Parameter] = ()) -> str:
-    """Return a ``transform`` script that sets `event.run` to a run name made from the Idempotency-Key header.
-
-    If the request has no such header, `event.run` is an empty string.
-
-    As a side effect, any transform makes Argo parse and re-serialize the event, which prevents two problems. First, a
-    duplicate JSON key could bypass the filter, because the filter reads the last occurrence and the trigger reads the
-    first. Second, a JSON null would arrive as the string "null" instead of being treated as absent.
-    """
-    return (
-        'local keys = event.header["Idempotency-Key"]\n'
-        f'event.run = keys and "{prefix}" .. tostring(keys[1]):lower():gsub("[_.]", "-") or ""\n'
-    ) + (normalizing(parameters) if parameters else "return event\n")
-
-
-def script(parameters: Iterable[Parameter]) -> str:
-    """Return a filter script that accepts an event if its body is valid for `parameters`.
-
-    A parameter without a default is required. The script needs the variables from :func:`environment`. It stores the
-    reason for a rejection in the global `reason`, which the local gateway returns to the caller.
-    """
-    rules = "\n".join(f"  {_table(_rule(parameter))}," for parameter in parameters)
-    return (
-        f"local rules = {{\n{rules}\n}}\n"
-        "local passed\n"
-        f'passed, reason = assert(loadstring(os.getenv("{VARIABLE}")))(event, rules)\n'
-        "return passed\n"
-    )
 
 
 def environment() -> dict[str, str]:

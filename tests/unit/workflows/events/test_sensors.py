@@ -16,7 +16,7 @@ from eventsources.runbooks import build as build_event_source
 from eventsources.triggerable import NARROWED, WITHHELD, Runbook, runbook_of, triggerable
 from sensors.calendar import build as build_calendar
 from sensors.github import build as build_github
-from sensors.lua import environment, lua_class, naming, script
+from sensors.lua import lua_class, shared_environment, transform
 from sensors.runbooks import build as build_sensor
 from sensors.runbooks import sensor
 from steps.clients.kube.workflows import arguments_of
@@ -101,7 +101,6 @@ def test_sensor_and_command_line_give_a_key_the_same_name(key: str) -> None:
     longest = max(RUNBOOKS, key=lambda runbook: len(runbook.name))
     name = started(longest, good_body(longest), key)["metadata"]["name"]
     assert name == f"{longest.name}-{normalize_key(key)}" and NAME.fullmatch(name)
-    assert run(naming(f"{longest.name}-"), event({}, key)).value["run"] == name
 
 
 @pytest.mark.parametrize(("number", "text"), [(1, "true"), (0, "false")])
@@ -199,10 +198,15 @@ def test_numbers_outside_their_limits_are_rejected(runbook: Runbook) -> None:
 )
 def test_filter_and_step_accept_the_same_strings(text: Text) -> None:
     runbook = Runbook("r", (Parameter("t", "", None, (), "text", text=text),))
+    filter_only = """
+        local rules = loadstring(os.getenv("TIPHYS_RULES"))().r
+        for key, value in pairs(rules[1].text) do rules[1][key] = value end
+        return (loadstring(os.getenv("TIPHYS_FILTER"))(event, rules))
+    """
     tried = ["a", "ab", "a-b", "-a", "a-", "a.b", "9a", "a9", "A", "a b", "a\n", "", "é", "a%b", "a_b", "a/b:c", "a+b"]
     tried += ["a" * n for n in (text.max_length - 1, text.max_length, text.max_length + 1)]
     for value in tried:
-        passes = run(script(runbook.parameters), event({"t": value}), environment()).value
+        passes = run(filter_only, event({"t": value}), shared_environment([runbook])).value
         assert passes is bool(re.fullmatch(text.regex[1:-1], value, re.DOTALL)), value
 
 
@@ -262,8 +266,8 @@ def test_dead_letter_matches_only_its_own_run(runbook: Runbook) -> None:
 
 
 def test_filter_fails_without_its_validation_script() -> None:
-    with pytest.raises(ScriptError, match="loadstring"):
-        run(script(DRILL.parameters), event({"cluster": "demo"}))
+    with pytest.raises(ScriptError, match="attempt to call a nil value"):
+        run(transform(DRILL.name), event({"cluster": "demo"}))
 
 
 def test_code_compiled_by_a_filter_stays_in_the_sandbox() -> None:
