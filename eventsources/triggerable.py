@@ -24,18 +24,6 @@ from steps.core.runbook import declarations
 TARGETS = ("cluster", "namespace", "backup")
 """Parameters that an event must always set, even if the template has a default for them."""
 
-# The declarations decide what a webhook may set. A test checks that none of them allows one of the next three sets.
-BRAKES = frozenset({"abort-no-quorum-seconds", "abort-no-primary-seconds", "abort-write-downtime-seconds"})
-"""Parameters that set the thresholds for aborting a drill. Only a manual run may change them."""
-
-APPLICATION = frozenset({"app-url", "app-verify-tls"})
-"""Parameters for the HTTP requests that a drill sends to the application.
-
-External callers may not set them, because they would give access to any address that step pods can reach.
-"""
-
-LOSSES = frozenset({"delete-emptydir-data", "force", "empty-dir", "unmanaged"})
-"""Parameters that allow data or pods to be lost in a node drain."""
 
 NARROWED: dict[str, dict[str, Text]] = {
     name: dict(each.narrowed) for name, each in declarations().items() if each.narrowed
@@ -54,25 +42,6 @@ class Runbook:
 
     name: str
     parameters: tuple[Parameter, ...]
-
-
-def __dir__() -> list[str]:
-    return [*globals(), "MANUAL_ONLY", "WITHHELD"]
-
-
-def __getattr__(name: str) -> Any:
-    """Derive two lists on first use, because that builds every template.
-
-    `MANUAL_ONLY` has the runbooks that appear in listings, but that external callers may not start. `WITHHELD` has the
-    parameters of the other runbooks that only manual runs may set, by template.
-    """
-    if name == "__all__":
-        return [each for each in __dir__() if not each.startswith("_")]
-    if name == "MANUAL_ONLY":
-        return frozenset(_listed()) - {runbook.name for runbook in triggerable()}
-    if name == "WITHHELD":
-        return {each.name: names for each in triggerable() if (names := withheld(_listed()[each.name]))}
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 @functools.cache

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from eventsources.triggerable import APPLICATION, BRAKES, INTERNAL_LABEL, LOSSES, triggerable
+from eventsources.triggerable import INTERNAL_LABEL, triggerable
 from steps.clients.kube.workflows import has_not_started, lock_wait_message, resume_patch, suspended_nodes
 from steps.core.runbook import Declaration, Disruption, declarations, lock_owner, priority_of
 from steps.drills.faults.registry import FAULTS
@@ -103,7 +103,10 @@ def test_declaration_matches_its_template(name: str) -> None:
     assert spec["serviceAccountName"] == rules.account
     assert bool(rules.dry_run) == ("dry-run" in parameters)
     assert set(rules.narrowed) <= set(rules.webhook or ()) <= parameters
-    assert not set(rules.webhook or ()) & (APPLICATION | BRAKES | LOSSES | {"allow-outage", "replace"})
+    brakes = {"abort-no-quorum-seconds", "abort-no-primary-seconds", "abort-write-downtime-seconds"}
+    requests_to_any_address = {"app-url", "app-verify-tls"}
+    losses = {"delete-emptydir-data", "force", "empty-dir", "unmanaged"}
+    assert not set(rules.webhook or ()) & (requests_to_any_address | brakes | losses | {"allow-outage", "replace"})
     assert set(rules.disruptions) <= set(templates)
     assert rules.approval == ("needs-approval" in json.dumps(spec))
     if rules.rollback:

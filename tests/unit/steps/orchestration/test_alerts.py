@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from eventsources.runbooks import LARGEST_ALERTS
-from eventsources.triggerable import WITHHELD, triggerable
+from eventsources.triggerable import triggerable
 from sensors import tiphys_triggerable
 from steps.clients.kube.workflows import arguments_of
 from steps.cluster.model.resource import Cluster
@@ -18,6 +18,7 @@ from steps.runbooks.dispatch_alerts import rules
 from steps.runbooks.dispatch_alerts.mapping import Action, parse_settings
 from steps.runbooks.dispatch_alerts.payload import describe, parse_alerts
 from tests.help.orchestration.alerts import alert, grafana_payload, payload, run_for_payload
+from tests.help.workflows.withheld import WITHHELD
 from tiphys.install import pack
 from tiphys.local.events.triggers import EventRefused
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from eventsources.triggerable import INTERNAL_LABEL, MANUAL_ONLY, triggerable
+from eventsources.triggerable import INTERNAL_LABEL, triggerable
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.state.divergence import MemberComparison
 from steps.cluster.state.topology import Member, View, majority_topology
@@ -156,7 +156,7 @@ def test_stale_metadata_rows_are_found_by_uuid_or_by_pod() -> None:
 
 def test_runbook_is_listed_for_users_but_no_event_can_start_it() -> None:
     template = rebuild_member.build().to_dict()
-    assert "rebuild-member" in MANUAL_ONLY and not MANUAL_ONLY & {runbook.name for runbook in triggerable()}
+    assert "rebuild-member" not in {runbook.name for runbook in triggerable()}
     assert INTERNAL_LABEL not in template["metadata"]["labels"]
     assert "cannot start this runbook" in runbook_page(template)
     parameters = [each["name"] for each in template["spec"]["arguments"]["parameters"]]

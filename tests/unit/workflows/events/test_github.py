@@ -9,11 +9,12 @@ from typing import Any
 import pytest
 
 from eventsources import github as source
-from eventsources.triggerable import WITHHELD, Runbook, triggerable
+from eventsources.triggerable import Runbook, triggerable
 from sensors import github, runbooks
 from tests.help import PROJECT
 from tests.help.local.gateway import DRILL
 from tests.help.workflows.github import DELIVERY, OURS, dispatch, good
+from tests.help.workflows.withheld import WITHHELD
 from tiphys.errors import ToolError
 from tiphys.install import kustomize, pack
 from tiphys.local.events import github as deliveries

@@ -13,7 +13,7 @@ import yaml
 from eventsources.github import build as build_github_source
 from eventsources.nulls import GITHUB_PARAMETERS, WEBHOOK_PARAMETERS, nullable_parameters
 from eventsources.runbooks import build as build_event_source
-from eventsources.triggerable import NARROWED, WITHHELD, Runbook, runbook_of, triggerable
+from eventsources.triggerable import NARROWED, Runbook, runbook_of, triggerable
 from sensors.calendar import build as build_calendar
 from sensors.github import build as build_github
 from sensors.lua import lua_class, shared_environment, transform
@@ -26,6 +26,7 @@ from steps.runbooks.reap.dead_letters import LABEL, matches_run, read
 from tests.help import PROJECT
 from tests.help.local.gateway import DRILL, template
 from tests.help.workflows.rendered_templates import built
+from tests.help.workflows.withheld import WITHHELD
 from tiphys.commands.runs import NAME
 from tiphys.local.events.check import alternatives, check
 from tiphys.local.events.delivery import Backoff
