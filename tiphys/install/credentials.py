@@ -117,16 +117,6 @@ def _secret(name: str, data: Mapping[str, str]) -> Object:
     return opaque_secret(metadata, data)
 
 
-def webhook_secret() -> Object:
-    """Return a Secret that contains a new bearer token for the webhook."""
-    return _secret(WEBHOOK, {"token": secrets.token_urlsafe(TOKEN_BYTES)})
-
-
-def github_secret() -> Object:
-    """Return a Secret that contains a new key for signing GitHub webhook deliveries."""
-    return _secret(GITHUB, {"secret": secrets.token_urlsafe(TOKEN_BYTES)})
-
-
 def generated_secrets(objects: list[Object]) -> list[Object]:
     """Return a Secret with a new value for each token and signing secret that the EventSources refer to."""
     generated = {}

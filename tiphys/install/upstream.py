@@ -118,8 +118,6 @@ MYSQL = Upstream(
 ALL = (WORKFLOWS, EVENTS, MYSQL)
 KUBERNETES_OLDEST: Version = (1, 29)
 """Minimum Kubernetes version. Server-side apply needs only 1.22, but older versions are long past end of life."""
-KUBERNETES = "1.36"
-"""The Kubernetes version that Tiphys is tested on."""
 
 
 def parsed(text: str) -> Version | None:

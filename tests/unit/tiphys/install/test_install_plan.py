@@ -125,7 +125,9 @@ def test_s3_settings_become_a_secret_and_an_artifact_repository() -> None:
 
 
 def test_webhook_tokens_are_long_and_unique() -> None:
-    item, other = credentials.webhook_secret(), credentials.webhook_secret()
+    route = {"authSecret": {"name": "tiphys-webhook", "key": "token"}}
+    source = {"kind": "EventSource", "metadata": {"namespace": "tiphys"}, "spec": {"webhook": {"backup": route}}}
+    [item], [other] = credentials.generated_secrets([source]), credentials.generated_secrets([source])
     assert item["data"]["token"] != other["data"]["token"]
     assert len(base64.b64decode(item["data"]["token"])) >= 32
 
