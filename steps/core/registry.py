@@ -16,7 +16,6 @@ _SHARED_STEPS = {
     "drill-late-report": ("steps.drills.report.step:drill_late_report", "Report on a drill that was stopped."),
     "drill-report": ("steps.drills.report.step:drill_report", "Compute a drill's verdict and write its report."),
     "drill-undo": ("steps.orchestration.rollback.step:roll_back_run", "Undo the changes that a drill made."),
-    "drill-verify": ("steps.drills.verify:drill_verify", "Check that every member has every acknowledged write."),
     "notify": ("steps.orchestration.notify.step:notify", "Report a run's failure or waiting approval."),
     "verify-remove": ("steps.backups.scratch.cluster:verify_remove", "Remove a verification's scratch cluster."),
     "verify-scratch": ("steps.backups.scratch.cluster:verify_scratch", "Create a verification's scratch cluster."),

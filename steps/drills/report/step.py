@@ -55,18 +55,11 @@ class DrillReportOutputs:
 @step("drill-report")
 @options.keep_ledger
 @input_file("--measurement", MEASUREMENT, "Measurement file written by drill-measure.")
-@input_file(
-    "--verification",
-    VERIFICATION,
-    "Verification file written by drill-verify. If it is missing, this step verifies the writes.",
-    needed=False,
-)
-def drill_report(keep_ledger: bool, measurement: Path, verification: Path | None) -> DrillReportOutputs:
+def drill_report(keep_ledger: bool, measurement: Path) -> DrillReportOutputs:
     """Verify every acknowledged write, determine the verdict, and write the report as HTML, JSON and JUnit XML."""
     folder, measured = outputs_folder(), measurements.load(measurement)
-    if verification is None:
-        # Save the verification result to a file, so that the exit handler can write the report if this step stops.
-        verification = write_verification(measured, folder, keep_ledger=keep_ledger)
+    # Save the verification result to a file, so that the exit handler can write the report if this step stops.
+    verification = write_verification(measured, folder, keep_ledger=keep_ledger)
     result = evaluate(measured, verifications.load(verification))
     outputs = replace(write(result, folder), verification=verification)
     _announce(result)

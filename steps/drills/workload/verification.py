@@ -307,4 +307,4 @@ def load(path: Path) -> Verification:
         values["diverged"] = [LostWrite(**write) for write in values.get("diverged", [])]
         return Verification(**values)
     except (ValueError, KeyError, TypeError) as error:
-        raise BadParameters(f"{path} is not a verification file written by drill-verify: {error}") from error
+        raise BadParameters(f"{path} is not a verification file: {error}") from error

@@ -92,10 +92,6 @@ def test_report_step_verifies_writes_unless_already_verified(tmp_path: Path, mon
     assert CliRunner().invoke(drill_report, ["--keep-ledger=true"]).exit_code == 20
     assert calls == [("tiphys", True)] and (outputs / "lost-writes").read_text() == "1"
     assert verification.load(outputs / "verification.json").lost, "a late report needs this file"
-    # If `drill-verify` has already written a verification, the report step reuses it.
-    verification.save(verified(m), inputs / "verification.json")
-    assert CliRunner().invoke(drill_report, []).exit_code == 0
-    assert len(calls) == 1 and (outputs / "lost-writes").read_text() == "0"
 
 
 def test_no_late_report_without_a_measurement_or_if_a_report_exists(own_moto_bucket: Bucket, tmp_path: Path) -> None:
