@@ -1,7 +1,4 @@
-"""Checks that the step image is at least as new as the template that runs it.
-
-A template passes its version in an environment variable, not in an option, because image 0.1.0 rejects unknown options.
-"""
+"""Checks that the step image is at least as new as the template that runs it."""
 
 from __future__ import annotations
 
@@ -13,7 +10,7 @@ from steps.core.errors import BadParameters
 from steps.core.log import log
 
 VARIABLE = "TIPHYS_TEMPLATE_VERSION"
-"""Version of Tiphys that rendered the template. It is unset for templates of 0.1.0 and for steps run by hand."""
+"""Version of Tiphys that rendered the template. It is unset for steps run by hand."""
 
 _RELEASE = re.compile(r"(\d+)\.(\d+)\.(\d+)")
 
@@ -38,17 +35,6 @@ def check_template_version() -> None:
         )
     if template_release < image_release:
         log("template-outdated", template_version=template_version, image_version=image_version)
-
-
-def is_unversioned_template() -> bool:
-    """Return whether this step was started by a template that does not pass its version, such as one from 0.1.0."""
-    return bool(os.environ.get("TIPHYS_WORKFLOW")) and not os.environ.get(VARIABLE)
-
-
-def is_template_before(release: str) -> bool:
-    """Return whether this step was started by a template that is older than `release`."""
-    template_version = os.environ.get(VARIABLE)
-    return _release(template_version) < _release(release) if template_version else is_unversioned_template()
 
 
 def _release(text: str) -> tuple[int, ...]:

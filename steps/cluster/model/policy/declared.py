@@ -16,8 +16,6 @@ from steps.cluster.model.policy.own_keys import effective_labels
 from steps.cluster.model.policy.production import is_production, is_protected
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused
-from steps.core.log import log
-from steps.core.template_version import is_unversioned_template
 
 CONFIG_MAP = "tiphys-clusters"
 
@@ -102,26 +100,12 @@ def _is_safer(key: str, value: str) -> bool:
     return (key, value) == (DRILLS, "forbidden") or is_production({key: value})
 
 
-def read_declarations(kube: Kube, *, foreign: bool = False) -> Declarations:
-    """Read the ConfigMap tiphys-clusters. If access is denied, set the result's `error` instead of raising.
-
-    If the step runs from a WorkflowTemplate of Tiphys 0.1.0, a denial is only logged. That release predates the
-    ConfigMap, so its RBAC roles do not grant access to it.
-
-    Args:
-        foreign: Whether the namespace may belong to another Tiphys installation. If so, a denial always sets `error`.
-    """
+def read_declarations(kube: Kube) -> Declarations:
+    """Read the ConfigMap tiphys-clusters. If access is denied, set the result's `error` instead of raising."""
     try:
         config_map = kube.find("configmaps", CONFIG_MAP)
     except Forbidden as error:
-        if foreign or not is_unversioned_template():
-            return Declarations(error=str(error))
-        log(
-            "warning-given",
-            message=f"ConfigMap {CONFIG_MAP} is ignored, because the template is from Tiphys 0.1.0 and its service "
-            "account may not read it. To declare clusters there, run `tiphys install`.",
-        )
-        return Declarations()
+        return Declarations(error=str(error))
     return Declarations.parse((config_map or {}).get("data"))
 
 

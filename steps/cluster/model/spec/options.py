@@ -9,7 +9,6 @@ import click
 from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, QUANTITY, ClusterRequest
 from steps.core.declare import option
 from steps.core.parameters import Text
-from steps.core.template_version import is_template_before
 
 MEMORY = Text("an amount of memory", "0-9.kKMGTPi", 20, first="0-9", form="size", example="4Gi")
 SIZE_HELP = "CPU, memory, volume and buffer sizes of each server."
@@ -56,6 +55,5 @@ profile = option(
 def request_of(options: object) -> ClusterRequest:
     """Return the cluster that the options of a step request. Options that it lacks have their defaults."""
     values = {each.name: getattr(options, each.name, None) for each in fields(ClusterRequest)}
-    # Older templates pass the default size if the user has omitted it, which must not shrink a copy's volumes.
-    values["is_storage_given"] = bool(values["storage"]) and not is_template_before("0.9.0")
+    values["is_storage_given"] = bool(values["storage"])
     return replace(DEFAULT_REQUEST, **{name: value for name, value in values.items() if value not in (None, "")})

@@ -199,7 +199,7 @@ def inspect_node(kube: Kube, cluster: str, topology: Topology, options: DrainOpt
         clusters_that_block=clusters_that_block(
             other_clusters,
             map(Cluster, kube.everywhere(CLUSTERS)),
-            {namespace: read_declarations(kube.within(namespace), foreign=True) for namespace, _ in other_clusters},
+            {namespace: read_declarations(kube.within(namespace)) for namespace, _ in other_clusters},
         )
         if other_clusters
         else (),

@@ -9,7 +9,6 @@ import pytest
 
 from steps.clients.kube.errors import error_for_status
 from steps.cluster.model.client import Kube
-from steps.cluster.model.policy.declared import read_declarations, with_declared
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.cluster_set import ClusterSet
 from steps.cluster.state.divergence import MemberComparison
@@ -94,52 +93,17 @@ def test_schedule_starts_labelled_clusters_if_the_config_map_is_forbidden(team, 
     assert started(team) == [{"cluster": "db"}]
 
 
-@pytest.fixture
-def old_template(monkeypatch):
-    """Set the environment variables as the templates of release 0.1.0 do."""
-    monkeypatch.setenv("TIPHYS_WORKFLOW", "run")
-    monkeypatch.delenv("TIPHYS_TEMPLATE_VERSION", raising=False)
-
-
-def test_schedules_work_with_the_templates_and_roles_of_0_1_0(team, forbid, old_template, capsys):
-    add_cluster(team, "db", backups="on")
-    forbid()
-    assert start_backups(team).started == 1
-    assert reconcile(team, datetime.now(UTC)).clusters == 0
-    assert "tiphys-clusters is ignored" in capsys.readouterr().err
-
-
-def test_pruning_and_game_days_work_with_the_roles_of_0_1_0(team, forbid, old_template, monkeypatch):
-    monkeypatch.setattr(steady_state, "check_steady_state", lambda *_: SimpleNamespace(lacking=[], summary="steady"))
-    cluster = add_cluster(team, "db", drills="allowed", environment="production")
-    forbid()
-    assert with_declared(team, cluster, strict=True) == cluster
-    assert game_day_preflight.call(
-        namespace=team.namespace, cluster="db", workflow="day", drills="switchover", allow_outage=False, dry_run=False
-    ).needs_approval
-
-
-@pytest.mark.parametrize(("version", "reason"), [("", "db has opted out"), ("0.2.0", "")])
-def test_forbidden_config_map_ends_only_an_archiver_of_0_1_0(team, forbid, old_template, monkeypatch, version, reason):
-    monkeypatch.setenv("TIPHYS_TEMPLATE_VERSION", version)
+def test_forbidden_config_map_does_not_end_an_archiver(team, forbid):
     watch = _ClusterWatch(team, Cluster(add_cluster(team, "db")), lambda: "")
     forbid()
     watch.addresses()
-    assert watch.reason_to_end() == reason
+    assert watch.reason_to_end() == ""
 
 
-def test_current_template_reports_a_forbidden_config_map(team, forbid, old_template, monkeypatch):
-    monkeypatch.setenv("TIPHYS_TEMPLATE_VERSION", "0.2.0")
+def test_forbidden_config_map_is_reported(team, forbid):
     forbid()
     with pytest.raises(ScheduleProblem, match="tiphys-clusters cannot be read"):
         reconcile(team, datetime.now(UTC))
-
-
-def test_template_of_0_1_0_uses_readable_declarations_and_respects_other_namespaces(team, forbid, old_template):
-    declare(team, db="labels: {backups: on}")
-    assert list(read_declarations(team).entries) == ["db"]
-    forbid()
-    assert "cannot be read" in read_declarations(team, foreign=True).drill_refusal("db")
 
 
 def test_archiver_of_a_declared_cluster_survives_a_typing_error_and_ends_when_it_opts_out(team, monkeypatch):

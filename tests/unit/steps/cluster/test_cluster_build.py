@@ -50,15 +50,8 @@ def test_later_layer_wins_and_keeps_the_other_settings(count):
     assert settings_of(cluster.mycnf) == {"wait_timeout": str(count)} | {f"own_{n + 1}": "1" for n in range(count)}
 
 
-@pytest.mark.parametrize(
-    ("storage", "template_version", "is_used"),
-    [("5Gi", "0.9.0", True), (None, "0.9.0", False), ("", "0.9.0", False), ("5Gi", "0.8.0", False), ("5Gi", "", False)],
-)
-def test_default_size_overrides_other_layers_only_if_the_user_has_set_it(
-    monkeypatch, storage, template_version, is_used
-):
-    monkeypatch.setenv("TIPHYS_WORKFLOW", "run")
-    monkeypatch.setenv("TIPHYS_TEMPLATE_VERSION", template_version)
+@pytest.mark.parametrize(("storage", "is_used"), [("5Gi", True), (None, False), ("", False)])
+def test_default_size_overrides_other_layers_only_if_the_user_has_set_it(storage, is_used):
     request = request_of(SimpleNamespace(storage=storage))
     source = SourceSpec("old", layer(9))
     with_profile = build_cluster("shop", request, Profiles(layer(1), ()))
