@@ -10,11 +10,9 @@ from typing import Any, NamedTuple
 
 _STANDARD_FIELDS = ("time", "level", "event", "workflow", "step")
 
-# Log event names, in pairs: each event's current name, followed by its name in older step images.
-_PROGRESS = ("progress-reported", "progress")
-_FAILURES = ("step-failed", "failed", "step-crashed", "crashed")
-_BLOCKED = ("pod-stuck", "stuck", "eviction-blocked", "held")
-
+_PROGRESS = "progress-reported"
+_FAILURES = ("step-failed", "step-crashed")
+_BLOCKED = ("pod-stuck", "eviction-blocked")
 _RETRIES = ("s3-request-retried", "restore-interrupted")
 
 # Argo's executor writes to the step's log too, and marks its own lines with `argo=true`.
@@ -23,13 +21,6 @@ _EXECUTOR = re.compile(r"time=\S+ level=\w+ msg=.* argo=true( .*)?")
 _EXECUTOR_ENDS = "sub-process exited"
 _EXIT_STATUS = re.compile(r"Error: (exit status \d+|signal: .+)")
 
-# Step images newer than 0.1.0 detect and report a template that is too new for them (see
-# `steps.core.template_version`). The 0.1.0 image prints only a click usage error if the template is too new, so the CLI
-# adds this explanation.
-_OUTDATED_IMAGE = (
-    "The step image is probably older than the template. Use the image of the Tiphys version that the templates were "
-    "installed from. If you mirror the image or override its tag, update the mirror or the tag."
-)
 
 WAITING, PROGRESS = "waits", "progress"
 
@@ -69,7 +60,7 @@ def newest(lines: Iterable[str]) -> StepMessage | None:
         return StepMessage(WAITING, f"{fields.get('run')}: {fields.get('at')}")
     if fields.get("event") in _RETRIES:
         return StepMessage(WAITING, f"retrying: {fields.get('reason')}")
-    if fields.get("event") in _PROGRESS:
+    if fields.get("event") == _PROGRESS:
         return StepMessage(PROGRESS, progress(fields))
     return StepMessage("", readable(step_lines[-1]))
 
@@ -84,7 +75,7 @@ def readable(line: str) -> str:
     fields = _fields(line)
     if "event" not in fields:
         return line
-    if fields["event"] in _PROGRESS:
+    if fields["event"] == _PROGRESS:
         return f"{_time(fields)} {progress(fields)}".strip()
     details = "  ".join(f"{key}={_short(value)}" for key, value in fields.items() if key not in _STANDARD_FIELDS)
     level = str(fields.get("level", "info"))
@@ -96,8 +87,7 @@ def error_in(lines: list[str]) -> str:
     """Return the last error message in a step's log, or "" if there is none."""
     for line in reversed(list(without_executor(lines))):
         if line.startswith("Error: "):
-            message = line.removeprefix("Error: ")
-            return f"{message} {_OUTDATED_IMAGE}" if _is_unknown_to_image(message, lines) else message
+            return line.removeprefix("Error: ")
         fields = _fields(line)
         if fields.get("event") in _FAILURES:
             return str(fields.get("message") or "")
@@ -110,12 +100,6 @@ def progress(fields: dict[str, Any]) -> str:
     bar = ("█" * int(percent / 10)).ljust(10, "·")
     rate = f"{float(fields.get('rate') or 0):,.0f} {fields.get('unit', '')}/s"
     return f"{fields.get('what', '')} {bar} {percent:.0f}%  {rate}  ETA {float(fields.get('eta_seconds') or 0):.0f}s"
-
-
-def _is_unknown_to_image(message: str, lines: list[str]) -> bool:
-    """Return whether a step failed because its image does not support a command or option that the template uses."""
-    is_step_usage = any(line.startswith("Usage: step ") for line in lines)
-    return is_step_usage and message.startswith(("No such option", "No such command"))
 
 
 def _is_from_executor(line: str) -> bool:

@@ -70,27 +70,3 @@ def test_every_step_container_passes_the_template_version() -> None:
     assert containers
     for container in containers:
         assert {"name": VARIABLE, "value": version("tiphys")} in container["env"], container["command"]
-
-
-@pytest.mark.parametrize(
-    ("usage", "error"),
-    [
-        # These are the usage errors that the step image 0.1.0 prints.
-        ("step backup [OPTIONS]", "No such option '--compare'."),
-        ("step [OPTIONS] COMMAND [ARGS]...", "No such command 'verify-replay'."),
-    ],
-)
-def test_unknown_option_or_command_is_explained_as_an_outdated_image(usage: str, error: str) -> None:
-    message = error_in([f"Usage: {usage}", "Try 'step --help' for help.", "", f"Error: {error}"])
-    assert message.startswith(f"{error} The step image is probably older than the template.")
-
-
-@pytest.mark.parametrize(
-    "lines",
-    [
-        ["Usage: step backup [OPTIONS]", "Error: Missing option '--cluster'."],
-        ["Usage: other [OPTIONS]", "Error: No such option '--compare'."],
-    ],
-)
-def test_other_usage_errors_are_not_blamed_on_the_image(lines: list[str]) -> None:
-    assert error_in(lines) == lines[-1].removeprefix("Error: ")

@@ -53,5 +53,5 @@ def test_logs_show_only_what_the_steps_wrote() -> None:
 
 
 def test_failure_reason_is_the_steps_message_and_not_the_exit_status() -> None:
-    failed = json.dumps({"event": "failed", "message": "no quorum: wait for a member"})
+    failed = json.dumps({"event": "step-failed", "message": "no quorum: wait for a member"})
     assert error_in([failed, ENDED, EXECUTOR[1], "Error: exit status 10"]) == "no quorum: wait for a member"

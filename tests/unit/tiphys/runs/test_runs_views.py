@@ -165,11 +165,12 @@ def test_json_log_lines_are_formatted_and_other_lines_are_unchanged() -> None:
     assert "  elected" not in readable(json.dumps({**line, "level": "info"}))
     for odd in ("plain", "[1]", "5", '{"a": 1}', "", '{"event"'):
         assert readable(odd) == odd
-    for event in ("progress-reported", "progress"):
-        assert "50%" in readable(json.dumps({"event": event, "what": "rows", "percent": 50, "eta_seconds": None}))
+    assert "50%" in readable(
+        json.dumps({"event": "progress-reported", "what": "rows", "percent": 50, "eta_seconds": None})
+    )
 
 
-@pytest.mark.parametrize("event", ["step-failed", "failed"])
+@pytest.mark.parametrize("event", ["step-failed", "step-crashed"])
 def test_failure_message_is_extracted_from_the_log(event: str) -> None:
     failed = json.dumps({"event": event, "message": "no quorum; wait"})
     assert error_in(["x", failed, "Error: no quorum; wait"]) == "no quorum; wait"
