@@ -106,11 +106,11 @@ class LoneServer:
         return any(backup.cluster == self._cluster and backup.begin >= created for backup in finished_backups(bucket))
 
 
-def grow(kube: Kube, cluster: str, primary: Target, servers: int, load_seconds: float = 0) -> int:
+def grow(kube: Kube, cluster: str, primary: Target, servers: int) -> int:
     """Scale a restored single-server cluster to `servers`, wait for them, and return the number of ONLINE members.
 
     Raises:
-        TimedOut: The servers stopped making progress. `load_seconds` is accepted only for compatibility.
+        TimedOut: The servers stopped making progress.
     """
     resource = kube.cluster(cluster)
     if resource.server_count == 1 < servers:
@@ -125,8 +125,8 @@ def grow(kube: Kube, cluster: str, primary: Target, servers: int, load_seconds: 
     return joined.topology.online
 
 
-def wait_for_members(kube: Kube, cluster: str, credentials: Credentials, load_seconds: float = 0) -> ClusterSnapshot:
-    """Wait until all servers and Routers of a restored cluster are ready. `grow` describes the time limit."""
+def wait_for_members(kube: Kube, cluster: str, credentials: Credentials) -> ClusterSnapshot:
+    """Wait until all servers and Routers of a restored cluster are ready."""
     resource, cloned = kube.cluster(cluster), ClonedServers(kube, credentials)
     instances, routers = resource.server_count, resource.router_count
 

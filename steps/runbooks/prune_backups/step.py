@@ -132,7 +132,7 @@ def prune_backups(options: PruneBackupsOptions) -> PruneBackupsOutputs:
         plan = make_plan(bucket, catalog, cluster, namespace, rules, ownership)
         if resource is None and not removal_pending and not bucket.folders(f"{BINLOGS}/{namespace}/{cluster}/"):
             check_known(plan, catalog, cluster, namespace)
-        log_plan(plan, dry_run)
+        log_plan(plan)
         _warn_of_idle_groups(plan, catalog, dry_run)
         kept_after_all = [] if dry_run else apply(bucket, plan)
         created = resource.created_at if resource else None
@@ -281,7 +281,7 @@ def _old_records(layer: Bucket, ownership: Ownership, cluster: str, existing: se
             yield record.key
 
 
-def log_plan(plan: PrunePlan, dry_run: bool) -> None:
+def log_plan(plan: PrunePlan) -> None:
     log("retention-rules-read", rules=str(plan.rules), backups=len(plan.decisions))
     for decision in plan.decisions:
         log(

@@ -166,9 +166,7 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         blockers = [finding.blocker for finding in obstacles]
         needed = [finding.name for finding in obstacles if finding.acceptable]
         if not (primary and DIVERGENCE in accepted):
-            refusals += divergence_refusals(
-                options.namespace, topology, self.credentials, target, primary or "", needed
-            )
+            refusals += divergence_refusals(topology, self.credentials, target, primary or "", needed)
         if topology.primary and not refusals and not self._is_blocked(blockers):
             refusals += unready_refusals(unready_members(topology.secondaries, topology.primary, self.credentials))
         losses = [f"accept {name}" for name in needed if name not in TRANSIENT_FINDINGS]

@@ -105,7 +105,7 @@ def to_single(
 
 
 def divergence_refusals(
-    namespace: str, topology: Topology, credentials: Credentials, mode: Mode, preferred: str, needed: Sequence[str]
+    topology: Topology, credentials: Credentials, mode: Mode, preferred: str, needed: Sequence[str]
 ) -> list[str]:
     """Return a refusal if the switch would make an unsound member a primary.
 
