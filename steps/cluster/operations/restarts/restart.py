@@ -32,7 +32,7 @@ from steps.cluster.operations.restarts.restart_plan import (
 from steps.cluster.operations.restarts.set_primary import move_primary
 from steps.cluster.operations.restarts.soundness import switch_refusals, unsound_members
 from steps.cluster.operations.switching.candidates import ranked_pods, unready_members
-from steps.cluster.operations.switching.rules import DEFAULT_TRANSACTION_SECONDS, UNCOMPARED, SwitchRules
+from steps.cluster.operations.switching.rules import UNCOMPARED, SwitchRules
 from steps.cluster.state.topology import Topology
 from steps.cluster.state.waiting import OPERATOR_SECONDS, ClusterSnapshot, WaitTimedOut, read_cluster, wait_until
 from steps.core.errors import Refused, StepError, TimedOut, VerdictAborted
@@ -56,8 +56,6 @@ EVICTION_SECONDS = 60.0
 A budget's status lags by only a few seconds, so a budget that blocks for longer is assumed to block permanently.
 """
 EVICTION_RETRY_SECONDS = 1.0
-TRANSACTION_SECONDS = DEFAULT_TRANSACTION_SECONDS
-"""Default grace period for running transactions on the old primary before their connections are closed."""
 METHOD_SERVER_HINT = "set method=server to restart mysqld without evicting the pods"
 
 
