@@ -17,16 +17,15 @@ from steps.cluster.state.restores.state import Restore
 Name = tuple[str, str]
 """A schema name and the name of an object in that schema."""
 
-_NAME = QUOTED_NAME
 _FOREIGN_KEY = re.compile(
-    rf",\n\s*CONSTRAINT (?P<name>{_NAME}) FOREIGN KEY \((?P<columns>(?:{_NAME}|[, ])+)\)"
-    rf" REFERENCES (?:(?P<schema>{_NAME})\.)?(?P<table>{_NAME}) \((?P<parent_columns>(?:{_NAME}|[, ])+)\)"
-    r"(?P<actions>[A-Z ]*)"
+    rf",\n\s*CONSTRAINT (?P<name>{QUOTED_NAME}) FOREIGN KEY \((?P<columns>(?:{QUOTED_NAME}|[, ])+)\)"
+    rf" REFERENCES (?:(?P<schema>{QUOTED_NAME})\.)?(?P<table>{QUOTED_NAME})"
+    rf" \((?P<parent_columns>(?:{QUOTED_NAME}|[, ])+)\)(?P<actions>[A-Z ]*)"
 )
 _QUALIFIED = re.compile(
     r"'(?:[^'\\]|''|\\.)*'"
-    rf"|(?P<keyword>\b(?:from|join|straight_join|view) \(*)?(?P<schema>{_NAME})"
-    rf"(?:\.(?P<name>{_NAME})(?P<rest>\.{_NAME}|(?=\())?)?",
+    rf"|(?P<keyword>\b(?:from|join|straight_join|view) \(*)?(?P<schema>{QUOTED_NAME})"
+    rf"(?:\.(?P<name>{QUOTED_NAME})(?P<rest>\.{QUOTED_NAME}|(?=\())?)?",
     re.IGNORECASE,
 )
 
@@ -106,7 +105,7 @@ def foreign_keys(schema: str, definition: str) -> list[ForeignKey]:
 
 def _foreign_key(schema: str, found: re.Match[str]) -> ForeignKey:
     def columns(text: str) -> tuple[str, ...]:
-        return tuple(map(unquoted, re.findall(_NAME, text)))
+        return tuple(map(unquoted, re.findall(QUOTED_NAME, text)))
 
     parent = unquoted(found["schema"]) if found["schema"] else schema, unquoted(found["table"])
     return ForeignKey(

@@ -17,8 +17,7 @@ from steps.core.errors import StepError
 from steps.core.threads import map_in_threads
 
 CONNECT_SECONDS = 3.0
-WRONG_PASSWORD = LOGIN_DENIED
-_REJECTED = (WRONG_PASSWORD, 1820, 1862, 3118, 3955)
+_REJECTED = (LOGIN_DENIED, 1820, 1862, 3118, 3955)
 """The errors for a wrong or expired password, and for a locked account."""
 
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from steps.backups.status.divergence import rebuild_advice
+from steps.clients.mysql.error_numbers import LOGIN_DENIED
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
 from steps.cluster.health.secret_advice import disagreement_advice
 from steps.cluster.health.stalls.cures import Cures
@@ -18,7 +19,7 @@ from steps.cluster.operations.repair.lockout import LOCK_TIMEOUT
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.state.activity.load import MEMBER_ACTION
 from steps.cluster.state.activity.model import MemberActivity
-from steps.cluster.state.login import WRONG_PASSWORD, Login
+from steps.cluster.state.login import Login
 from steps.core.advice import Advice
 from steps.core.submission import submit
 from steps.core.text import counted, join_names, sentence
@@ -38,12 +39,12 @@ def rejected_secret(cluster: Cluster, login: Login) -> list[Finding]:
     if not login.root_error:
         return []
     seen = f"MySQL rejects the account in Secret {cluster.root_secret} (error {login.root_error})"
-    if login.root_error != WRONG_PASSWORD:
+    if login.root_error != LOGIN_DENIED:
         action = "Unlock the account or renew its password with ALTER USER on the primary"
     else:
         action = f"Put the password that MySQL has into Secret {cluster.root_secret}"
     advice = [then_check(action, f"{seen}.", cluster.name, cluster.namespace)]
-    if login.is_operator and login.root_error == WRONG_PASSWORD:
+    if login.is_operator and login.root_error == LOGIN_DENIED:
         advice = disagreement_advice(cluster.namespace, cluster)
     return [Finding("root Secret", CRITICAL, seen, "backups and most runbooks cannot log in", advice=advice)]
 
@@ -103,7 +104,7 @@ def lockouts(survey: Survey, cluster: Cluster) -> list[Finding]:
             impact = "applications cannot use this server, now or after its next restart"
             advice = submit("repair-cluster", f"{seen}.", cluster=survey.cluster, dry_run=False)
             findings.append(Finding("lock-out", CRITICAL, seen, impact, advice=[advice]))
-        elif status.write_error == WRONG_PASSWORD and cluster.router_count:
+        elif status.write_error == LOGIN_DENIED and cluster.router_count:
             seen = f"{pod} rejects the account in the Routers' Secret"
             both = disagreement_advice(cluster.namespace, cluster, "router")
             findings.append(Finding("Router Secret", CRITICAL, seen, "a new Router cannot start", advice=both))

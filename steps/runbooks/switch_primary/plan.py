@@ -11,8 +11,6 @@ from steps.core.errors import BadParameters, Refused
 
 RULE = "highest weight, then shortest applier queue, among the eligible members"
 """Description of how the new primary is chosen, as shown in the summary."""
-IN_STEP = MAX_CAUGHT_UP_QUEUE
-"""Applier queue length above which a new primary needs noticeable time before it accepts writes."""
 
 
 @dataclass(frozen=True)
@@ -108,7 +106,7 @@ def choose(topology: Topology, candidates: Sequence[Candidate], to: str | None) 
     missing = topology.expected - topology.online
     warnings = [f"{missing} of {topology.expected} members are not ONLINE: run check-cluster"] if missing else []
     warnings += [f"{chosen.pod}: {obstacle}" for obstacle in chosen.obstacles]
-    if chosen.queue > IN_STEP:
+    if chosen.queue > MAX_CAUGHT_UP_QUEUE:
         delay = f"it has {chosen.queue} transactions left to apply, and no client can write until it has applied them"
         warnings.append(f"{chosen.pod}: {delay}")
     descriptions = [
