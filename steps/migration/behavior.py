@@ -19,7 +19,7 @@ from steps.core.advice import manual
 from steps.core.submission import submit
 from steps.core.text import join_names, sentence
 from steps.migration.blocker import Blocker
-from steps.migration.obstacle import FUNCTIONS, SERVER_VARIABLES, TIME_ZONE, Obstacle
+from steps.migration.obstacle import FUNCTIONS, SERVER_VARIABLES, TIME_ZONE
 from steps.migration.provider import setting_obstacle
 from steps.migration.source import Schemas
 
@@ -61,10 +61,7 @@ class Behavior:
     def _ours(self) -> dict[str, str]:
         return dict(query(self.target, "SHOW GLOBAL VARIABLES"))
 
-    def functions(self) -> Iterator[Obstacle]:
-        yield from map(Obstacle._from_blocker, self._functions())
-
-    def _functions(self) -> Iterator[Blocker]:
+    def functions(self) -> Iterator[Blocker]:
         """Yield the calls in the moved programs that work on the source, but would fail on the cluster."""
         programs = [each for each in read_programs(self.source) if self.schemas.schema(each.schema)]
         moved_schemas = {name.lower() for name in self.schemas.on(self.source)}
@@ -87,10 +84,7 @@ class Behavior:
             cure = "install the component classic_hashing"
             yield Blocker.on_members("; ".join(hashes), self.cluster, _INSTALL_HASHES, cure=cure, name=FUNCTIONS)
 
-    def system_time_zone(self) -> Iterator[Obstacle]:
-        yield from map(Obstacle._from_blocker, self._system_time_zone())
-
-    def _system_time_zone(self) -> Iterator[Blocker]:
+    def system_time_zone(self) -> Iterator[Blocker]:
         """Yield the uses of the zone SYSTEM, if the operating systems are in different zones.
 
         No setting of the cluster cures them, because events and replicated statements carry the name SYSTEM.
@@ -111,7 +105,7 @@ class Behavior:
             return
         if is_default:
             seen = f"{by_default}, so reconnect them after the change"
-            yield setting_obstacle(self._theirs, seen, "time_zone", zone, TIME_ZONE)._as_blocker()
+            yield setting_obstacle(self._theirs, seen, "time_zone", zone, TIME_ZONE).as_blocker()
         if events:
             statements = [f"SET time_zone = {literal(_fixed_zone(offsets) or zone)}"]
             statements += [self._rescheduled(*event) for event in events]
@@ -126,10 +120,7 @@ class Behavior:
         account = "@".join(map(quoted, definer.rsplit("@", 1)))
         return f"ALTER DEFINER = {account} EVENT {event}{created[schedule.start() : schedule.end()]}"
 
-    def settings(self, *, is_copied: bool) -> Iterator[Obstacle]:
-        yield from map(Obstacle._from_blocker, self._settings(is_copied=is_copied))
-
-    def _settings(self, *, is_copied: bool) -> Iterator[Blocker]:
+    def settings(self, *, is_copied: bool) -> Iterator[Blocker]:
         """Yield the settings that differ. Before the copy, that omits those which the load takes over by itself."""
         names = (*_COMPARED, *RESULTS) if is_copied else _COMPARED
         wanted = {name: self._theirs[name] for name in names if self._differs(name)}

@@ -18,7 +18,7 @@ from steps.core.submission import submit
 from steps.core.text import join_names
 from steps.migration.accounts import Account, Accounts
 from steps.migration.blocker import Blocker
-from steps.migration.obstacle import LOGINS, Obstacle
+from steps.migration.obstacle import LOGINS
 
 HOST_MAP = Text("pairs such as localhost=%, separated by commas", "A-Za-z0-9_$.%:/@=, -", 4000)
 _REQUIREMENTS = "SELECT CAST(user AS CHAR), CAST(host AS CHAR), CAST(plugin AS CHAR), ssl_type FROM mysql.user"
@@ -35,10 +35,6 @@ def parse_host_map(text: str) -> dict[str, str]:
         user, at, host = old.rpartition("@")
         hosts[f"{user}{at}{host.lower()}"] = new.lower()
     return hosts
-
-
-def login_obstacles(source: Connection, accounts: Accounts, move: Move, cluster: ClusterSnapshot) -> Iterator[Obstacle]:
-    yield from map(Obstacle._from_blocker, login_blockers(source, accounts, move, cluster))
 
 
 def login_blockers(source: Connection, accounts: Accounts, move: Move, cluster: ClusterSnapshot) -> Iterator[Blocker]:

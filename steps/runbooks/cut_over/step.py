@@ -229,8 +229,8 @@ class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         for member in self.snapshot.topology.online_members:
             with Target(member.address, self.credentials).session() as connection:
                 behavior = Behavior(source, connection, Schemas.of(move), self.snapshot)
-                blockers += [*behavior._functions(), *behavior._system_time_zone()]
-                blockers += behavior._settings(is_copied=True)
+                blockers += [*behavior.functions(), *behavior.system_time_zone()]
+                blockers += behavior.settings(is_copied=True)
         return list(dict.fromkeys(blockers))
 
     def _instruction(self, source: Connection) -> str:

@@ -69,12 +69,12 @@ class Review:
     def check_behavior(self, accepted: Collection[str]) -> None:
         """Refuse what would spoil a new copy, and warn about what can be cured until the cut-over."""
         behavior = Behavior(self.source, self.target, Schemas.of(self.move), self.cluster)
-        urgent = [*behavior._functions(), *behavior._system_time_zone()]
+        urgent = [*behavior.functions(), *behavior.system_time_zone()]
         later = [*login_blockers(self.source, self.accounts, self.move, self.cluster)]
-        later += behavior._settings(is_copied=not self.is_new)
+        later += behavior.settings(is_copied=not self.is_new)
         if self.is_new:
             unaccepted, warnings = split_blockers(urgent, accepted)
-            self.refusals += map(Obstacle._from_blocker, unaccepted)
+            self.refusals += map(Obstacle.from_blocker, unaccepted)
             self.warnings += warnings
         else:
             later += urgent
