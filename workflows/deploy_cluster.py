@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from hera.workflows import Steps, WorkflowTemplate
+from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.deploy_cluster.step import deploy_cluster
-from workflows.building.containers import call, container
+from workflows.building.containers import container
 from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
@@ -37,10 +37,6 @@ def build() -> WorkflowTemplate:
         summary="Creates a cluster, or changes an existing one.",
         description=DESCRIPTION,
         parameters=workflow_parameters([deploy_cluster]),
-        entrypoint="deploy-cluster-gate",
     ) as template:
-        deploy = container(deploy_cluster, s3=True, s3_needed=False, backup_key=True)
-
-        with Steps(name="deploy-cluster-gate"):
-            call(deploy_cluster, deploy)
+        container(deploy_cluster, s3=True, s3_needed=False, backup_key=True)
     return template

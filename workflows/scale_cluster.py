@@ -35,14 +35,10 @@ def build() -> WorkflowTemplate:
         summary="Adds or removes servers and Routers, one at a time.",
         description=DESCRIPTION,
         parameters=workflow_parameters([scale_cluster]),
-        entrypoint="scale-cluster-gate",
         on_exit=HANDLER,
     ) as template:
-        scale = container(scale_cluster)
+        container(scale_cluster)
         undo = container(roll_back_run, timeout=f"{RUNBOOK.rollback_seconds // 60}m")
-
-        with Steps(name="scale-cluster-gate"):
-            call(scale_cluster, scale)
 
         with Steps(name=HANDLER):
             call(roll_back_run, undo, name="roll-back", when=AFTER_FAILURE, values={"keep-ledger": "true"})

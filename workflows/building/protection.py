@@ -69,7 +69,7 @@ def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
         templates |= _approval_templates(name, checked[0])
         if entry.container:
             arguments = _passed(_input_names(entry), "workflow")
-            entry = _steps(f"{name}-gate", (), WorkflowStep(name=entry.name, template=entry.name, arguments=arguments))
+            entry = _steps(f"{name}-steps", (), WorkflowStep(name=entry.name, template=entry.name, arguments=arguments))
             templates[str(entry.name)] = entry
             spec.entrypoint = entry.name
         _ask_first(templates, entry)
@@ -146,7 +146,7 @@ def _ask_first(templates: Templates, template: Template) -> None:
             # Move the step into a template where it always runs, because the output of a skipped step cannot be read.
             names = [each.name for each in (step.arguments and step.arguments.parameters) or []]
             inner = WorkflowStep(name=step.name, template=step.template, arguments=_passed(names, "inputs"))
-            called = _steps(f"{template.name}-gate-{index}", names, inner)
+            called = _steps(f"{template.name}-step-{index}", names, inner)
             templates[str(called.name)] = called
             step.template = called.name
         _ask_first(templates, called)

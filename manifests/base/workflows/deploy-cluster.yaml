@@ -102,7 +102,7 @@ spec:
         value: "false"
   artifactGC:
     strategy: Never
-  entrypoint: deploy-cluster-gate
+  entrypoint: deploy-cluster-steps
   hooks:
     notify:
       expression: workflow.status == 'Failed' || workflow.status == 'Error'
@@ -477,57 +477,6 @@ spec:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "87600h"
-    - name: deploy-cluster-gate
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: queue
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: servers
-                  value: '{{workflow.parameters.servers}}'
-                - name: routers
-                  value: '{{workflow.parameters.routers}}'
-                - name: version
-                  value: '{{workflow.parameters.version}}'
-                - name: mycnf
-                  value: '{{workflow.parameters.mycnf}}'
-                - name: storage
-                  value: '{{workflow.parameters.storage}}'
-                - name: environment
-                  value: '{{workflow.parameters.environment}}'
-                - name: drills
-                  value: '{{workflow.parameters.drills}}'
-                - name: backups
-                  value: '{{workflow.parameters.backups}}'
-                - name: binlogs
-                  value: '{{workflow.parameters.binlogs}}'
-                - name: timeout-seconds
-                  value: '{{workflow.parameters.timeout-seconds}}'
-                - name: join-guard
-                  value: '{{workflow.parameters.join-guard}}'
-                - name: cpu
-                  value: '{{workflow.parameters.cpu}}'
-                - name: memory
-                  value: '{{workflow.parameters.memory}}'
-                - name: storage-class
-                  value: '{{workflow.parameters.storage-class}}'
-                - name: profile
-                  value: '{{workflow.parameters.profile}}'
-                - name: dry-run
-                  value: '{{workflow.parameters.dry-run}}'
-                - name: can-ask
-                  value: "true"
-            template: deploy-cluster-gate-plan-or-deploy-cluster-run
-        - - name: approval
-            template: deploy-cluster-gate-approved
-            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
@@ -665,7 +614,58 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: deploy-cluster-gate-approved
+    - name: deploy-cluster-steps
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: queue
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: servers
+                  value: '{{workflow.parameters.servers}}'
+                - name: routers
+                  value: '{{workflow.parameters.routers}}'
+                - name: version
+                  value: '{{workflow.parameters.version}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
+                - name: storage
+                  value: '{{workflow.parameters.storage}}'
+                - name: environment
+                  value: '{{workflow.parameters.environment}}'
+                - name: drills
+                  value: '{{workflow.parameters.drills}}'
+                - name: backups
+                  value: '{{workflow.parameters.backups}}'
+                - name: binlogs
+                  value: '{{workflow.parameters.binlogs}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: join-guard
+                  value: '{{workflow.parameters.join-guard}}'
+                - name: cpu
+                  value: '{{workflow.parameters.cpu}}'
+                - name: memory
+                  value: '{{workflow.parameters.memory}}'
+                - name: storage-class
+                  value: '{{workflow.parameters.storage-class}}'
+                - name: profile
+                  value: '{{workflow.parameters.profile}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: can-ask
+                  value: "true"
+            template: deploy-cluster-steps-plan-or-deploy-cluster-run
+        - - name: approval
+            template: deploy-cluster-steps-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: deploy-cluster-steps-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -714,11 +714,11 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
-            template: deploy-cluster-gate-approved-deploy-cluster-run
+            template: deploy-cluster-steps-approved-deploy-cluster-run
         - - name: renew-approval
-            template: deploy-cluster-gate-approved
+            template: deploy-cluster-steps-approved
             when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
-    - name: deploy-cluster-gate-plan-or-deploy-cluster-run
+    - name: deploy-cluster-steps-plan-or-deploy-cluster-run
       inputs:
         parameters:
           - name: cluster
@@ -792,11 +792,11 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: deploy-cluster-gate-plan-or-deploy-cluster-run-slot
+            template: deploy-cluster-steps-plan-or-deploy-cluster-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: deploy-cluster-gate-plan-or-deploy-cluster-run-slot
+    - name: deploy-cluster-steps-plan-or-deploy-cluster-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -884,7 +884,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: deploy-cluster-gate-approved-deploy-cluster-run
+    - name: deploy-cluster-steps-approved-deploy-cluster-run
       inputs:
         parameters:
           - name: cluster
@@ -958,11 +958,11 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: deploy-cluster-gate-approved-deploy-cluster-run-slot
+            template: deploy-cluster-steps-approved-deploy-cluster-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: deploy-cluster-gate-approved-deploy-cluster-run-slot
+    - name: deploy-cluster-steps-approved-deploy-cluster-run-slot
       inputs:
         parameters:
           - name: cluster

@@ -41,7 +41,7 @@ spec:
         value: "false"
   artifactGC:
     strategy: Never
-  entrypoint: load-sample-data-gate
+  entrypoint: load-sample-data-steps
   hooks:
     notify:
       expression: workflow.status == 'Failed' || workflow.status == 'Error'
@@ -385,7 +385,7 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: load-sample-data-gate
+    - name: load-sample-data-steps
       retryStrategy:
         backoff:
           duration: "1s"
@@ -410,11 +410,11 @@ spec:
                   value: '{{workflow.parameters.replace}}'
                 - name: can-ask
                   value: "true"
-            template: load-sample-data-gate-plan-or-load-sample-data-run
+            template: load-sample-data-steps-plan-or-load-sample-data-run
         - - name: approval
-            template: load-sample-data-gate-approved
+            template: load-sample-data-steps-approved
             when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
-    - name: load-sample-data-gate-approved
+    - name: load-sample-data-steps-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -441,11 +441,11 @@ spec:
                   value: '{{workflow.parameters.replace}}'
                 - name: can-ask
                   value: "true"
-            template: load-sample-data-gate-approved-load-sample-data-run
+            template: load-sample-data-steps-approved-load-sample-data-run
         - - name: renew-approval
-            template: load-sample-data-gate-approved
+            template: load-sample-data-steps-approved
             when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
-    - name: load-sample-data-gate-plan-or-load-sample-data-run
+    - name: load-sample-data-steps-plan-or-load-sample-data-run
       inputs:
         parameters:
           - name: cluster
@@ -486,11 +486,11 @@ spec:
                   value: '{{inputs.parameters.replace}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: load-sample-data-gate-plan-or-load-sample-data-run-slot
+            template: load-sample-data-steps-plan-or-load-sample-data-run-slot
       synchronization:
         mutexes:
           - name: cluster-{{workflow.parameters.cluster}}
-    - name: load-sample-data-gate-plan-or-load-sample-data-run-slot
+    - name: load-sample-data-steps-plan-or-load-sample-data-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -545,7 +545,7 @@ spec:
       synchronization:
         mutexes:
           - name: change-{{workflow.parameters.cluster}}
-    - name: load-sample-data-gate-approved-load-sample-data-run
+    - name: load-sample-data-steps-approved-load-sample-data-run
       inputs:
         parameters:
           - name: cluster
@@ -586,11 +586,11 @@ spec:
                   value: '{{inputs.parameters.replace}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: load-sample-data-gate-approved-load-sample-data-run-slot
+            template: load-sample-data-steps-approved-load-sample-data-run-slot
       synchronization:
         mutexes:
           - name: cluster-{{workflow.parameters.cluster}}
-    - name: load-sample-data-gate-approved-load-sample-data-run-slot
+    - name: load-sample-data-steps-approved-load-sample-data-run-slot
       inputs:
         parameters:
           - name: cluster

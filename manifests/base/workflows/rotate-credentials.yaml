@@ -59,7 +59,7 @@ spec:
         value: ''
   artifactGC:
     strategy: Never
-  entrypoint: rotate-credentials-gate
+  entrypoint: rotate-credentials-steps
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -462,7 +462,7 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: rotate-credentials-gate
+    - name: rotate-credentials-steps
       retryStrategy:
         backoff:
           duration: "1s"
@@ -493,9 +493,9 @@ spec:
                   value: "true"
             template: rotate-credentials
         - - name: approval
-            template: rotate-credentials-gate-approved
+            template: rotate-credentials-steps-approved
             when: '{{steps.plan-or-rotate-credentials.outputs.parameters.asks-approval}} == true'
-    - name: rotate-credentials-gate-approved
+    - name: rotate-credentials-steps-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -528,7 +528,7 @@ spec:
                   value: "true"
             template: rotate-credentials
         - - name: renew-approval
-            template: rotate-credentials-gate-approved
+            template: rotate-credentials-steps-approved
             when: '{{steps.rotate-credentials.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:

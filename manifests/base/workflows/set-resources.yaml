@@ -76,7 +76,7 @@ spec:
         value: ''
   artifactGC:
     strategy: Never
-  entrypoint: set-resources-gate
+  entrypoint: set-resources-steps
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -513,7 +513,7 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: set-resources-gate
+    - name: set-resources-steps
       retryStrategy:
         backoff:
           duration: "1s"
@@ -554,9 +554,9 @@ spec:
                   value: "true"
             template: set-resources
         - - name: approval
-            template: set-resources-gate-approved
+            template: set-resources-steps-approved
             when: '{{steps.plan-or-set-resources.outputs.parameters.asks-approval}} == true'
-    - name: set-resources-gate-approved
+    - name: set-resources-steps-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -599,7 +599,7 @@ spec:
                   value: "true"
             template: set-resources
         - - name: renew-approval
-            template: set-resources-gate-approved
+            template: set-resources-steps-approved
             when: '{{steps.set-resources.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:

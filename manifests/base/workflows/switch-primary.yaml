@@ -65,7 +65,7 @@ spec:
         value: ''
   artifactGC:
     strategy: Never
-  entrypoint: switch-primary-gate
+  entrypoint: switch-primary-steps
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -528,7 +528,7 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: switch-primary-gate
+    - name: switch-primary-steps
       retryStrategy:
         backoff:
           duration: "1s"
@@ -565,9 +565,9 @@ spec:
                   value: "true"
             template: switch-primary
         - - name: approval
-            template: switch-primary-gate-approved
+            template: switch-primary-steps-approved
             when: '{{steps.plan-or-switch-primary.outputs.parameters.asks-approval}} == true'
-    - name: switch-primary-gate-approved
+    - name: switch-primary-steps-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -606,7 +606,7 @@ spec:
                   value: "true"
             template: switch-primary
         - - name: renew-approval
-            template: switch-primary-gate-approved
+            template: switch-primary-steps-approved
             when: '{{steps.switch-primary.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:

@@ -145,7 +145,7 @@ def test_manifests_behave_as_the_declarations_predict(first: str) -> None:
 
 
 def test_main_step_keeps_its_locks_if_it_has_a_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
-    def locks(manifest: dict[str, Any], name: str = "rolling-restart-gate") -> list[dict[str, Any]]:
+    def locks(manifest: dict[str, Any], name: str = "rolling-restart-steps") -> list[dict[str, Any]]:
         """Return the locks in the order in which a run with an approval requests them."""
         [template] = [each for each in manifest["spec"]["templates"] if each["name"] == name]
         assert not ("synchronization" in template and template.get("timeout") == "1h")

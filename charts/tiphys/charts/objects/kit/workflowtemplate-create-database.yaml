@@ -43,7 +43,7 @@ spec:
         value: "false"
   artifactGC:
     strategy: Never
-  entrypoint: create-database-gate
+  entrypoint: create-database-steps
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -442,7 +442,7 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: create-database-gate
+    - name: create-database-steps
       retryStrategy:
         backoff:
           duration: "1s"
@@ -467,11 +467,11 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
-            template: create-database-gate-plan-or-create-database-run
+            template: create-database-steps-plan-or-create-database-run
         - - name: approval
-            template: create-database-gate-approved
+            template: create-database-steps-approved
             when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
-    - name: create-database-gate-approved
+    - name: create-database-steps-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -498,11 +498,11 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: can-ask
                   value: "true"
-            template: create-database-gate-approved-create-database-run
+            template: create-database-steps-approved-create-database-run
         - - name: renew-approval
-            template: create-database-gate-approved
+            template: create-database-steps-approved
             when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
-    - name: create-database-gate-plan-or-create-database-run
+    - name: create-database-steps-plan-or-create-database-run
       inputs:
         parameters:
           - name: cluster
@@ -543,11 +543,11 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: create-database-gate-plan-or-create-database-run-slot
+            template: create-database-steps-plan-or-create-database-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: create-database-gate-plan-or-create-database-run-slot
+    - name: create-database-steps-plan-or-create-database-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -602,7 +602,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: create-database-gate-approved-create-database-run
+    - name: create-database-steps-approved-create-database-run
       inputs:
         parameters:
           - name: cluster
@@ -643,11 +643,11 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: create-database-gate-approved-create-database-run-slot
+            template: create-database-steps-approved-create-database-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: create-database-gate-approved-create-database-run-slot
+    - name: create-database-steps-approved-create-database-run-slot
       inputs:
         parameters:
           - name: cluster

@@ -77,7 +77,7 @@ spec:
         value: ''
   artifactGC:
     strategy: Never
-  entrypoint: migrate-in-gate
+  entrypoint: migrate-in-steps
   hooks:
     notify:
       expression: workflow.status == 'Failed' || workflow.status == 'Error'
@@ -535,7 +535,7 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: migrate-in-gate
+    - name: migrate-in-steps
       retryStrategy:
         backoff:
           duration: "1s"
@@ -574,11 +574,11 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
-            template: migrate-in-gate-plan-or-migrate-in-run
+            template: migrate-in-steps-plan-or-migrate-in-run
         - - name: approval
-            template: migrate-in-gate-approved
+            template: migrate-in-steps-approved
             when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
-    - name: migrate-in-gate-approved
+    - name: migrate-in-steps-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -619,11 +619,11 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: can-ask
                   value: "true"
-            template: migrate-in-gate-approved-migrate-in-run
+            template: migrate-in-steps-approved-migrate-in-run
         - - name: renew-approval
-            template: migrate-in-gate-approved
+            template: migrate-in-steps-approved
             when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
-    - name: migrate-in-gate-plan-or-migrate-in-run
+    - name: migrate-in-steps-plan-or-migrate-in-run
       inputs:
         parameters:
           - name: cluster
@@ -687,7 +687,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: migrate-in-gate-approved-migrate-in-run
+    - name: migrate-in-steps-approved-migrate-in-run
       inputs:
         parameters:
           - name: cluster

@@ -39,7 +39,7 @@ spec:
         value: "false"
   artifactGC:
     strategy: Never
-  entrypoint: purge-binlogs-gate
+  entrypoint: purge-binlogs-steps
   hooks:
     notify:
       expression: workflow.status == 'Failed' || workflow.status == 'Error'
@@ -459,7 +459,7 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: purge-binlogs-gate
+    - name: purge-binlogs-steps
       retryStrategy:
         backoff:
           duration: "1s"
@@ -484,9 +484,9 @@ spec:
                   value: "true"
             template: purge-binlogs
         - - name: approval
-            template: purge-binlogs-gate-approved
+            template: purge-binlogs-steps-approved
             when: '{{steps.plan-or-purge-binlogs.outputs.parameters.asks-approval}} == true'
-    - name: purge-binlogs-gate-approved
+    - name: purge-binlogs-steps-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -513,7 +513,7 @@ spec:
                   value: "true"
             template: purge-binlogs
         - - name: renew-approval
-            template: purge-binlogs-gate-approved
+            template: purge-binlogs-steps-approved
             when: '{{steps.purge-binlogs.outputs.parameters.asks-approval}} == true'
     - name: tiphys-notify-hook
       retryStrategy:

@@ -54,7 +54,7 @@ spec:
         value: ''
   artifactGC:
     strategy: Never
-  entrypoint: resize-storage-gate
+  entrypoint: resize-storage-steps
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -471,7 +471,7 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: resize-storage-gate
+    - name: resize-storage-steps
       retryStrategy:
         backoff:
           duration: "1s"
@@ -504,9 +504,9 @@ spec:
                   value: "true"
             template: resize-storage
         - - name: approval
-            template: resize-storage-gate-approved
+            template: resize-storage-steps-approved
             when: '{{steps.plan-or-resize-storage.outputs.parameters.asks-approval}} == true'
-    - name: resize-storage-gate-approved
+    - name: resize-storage-steps-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -541,7 +541,7 @@ spec:
                   value: "true"
             template: resize-storage
         - - name: renew-approval
-            template: resize-storage-gate-approved
+            template: resize-storage-steps-approved
             when: '{{steps.resize-storage.outputs.parameters.asks-approval}} == true'
     - metadata:
         annotations:

@@ -76,7 +76,7 @@ spec:
         value: ''
   artifactGC:
     strategy: Never
-  entrypoint: rolling-restart-gate
+  entrypoint: rolling-restart-steps
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -553,7 +553,7 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: rolling-restart-gate
+    - name: rolling-restart-steps
       retryStrategy:
         backoff:
           duration: "1s"
@@ -590,11 +590,11 @@ spec:
                   value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: rolling-restart-gate-plan-or-rolling-restart-run
+            template: rolling-restart-steps-plan-or-rolling-restart-run
         - - name: approval
-            template: rolling-restart-gate-approved
+            template: rolling-restart-steps-approved
             when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
-    - name: rolling-restart-gate-approved
+    - name: rolling-restart-steps-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -633,11 +633,11 @@ spec:
                   value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: rolling-restart-gate-approved-rolling-restart-run
+            template: rolling-restart-steps-approved-rolling-restart-run
         - - name: renew-approval
-            template: rolling-restart-gate-approved
+            template: rolling-restart-steps-approved
             when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
-    - name: rolling-restart-gate-plan-or-rolling-restart-run
+    - name: rolling-restart-steps-plan-or-rolling-restart-run
       inputs:
         parameters:
           - name: cluster
@@ -696,11 +696,11 @@ spec:
                   value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: rolling-restart-gate-plan-or-rolling-restart-run-slot
+            template: rolling-restart-steps-plan-or-rolling-restart-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: rolling-restart-gate-plan-or-rolling-restart-run-slot
+    - name: rolling-restart-steps-plan-or-rolling-restart-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -773,7 +773,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: rolling-restart-gate-approved-rolling-restart-run
+    - name: rolling-restart-steps-approved-rolling-restart-run
       inputs:
         parameters:
           - name: cluster
@@ -832,11 +832,11 @@ spec:
                   value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: rolling-restart-gate-approved-rolling-restart-run-slot
+            template: rolling-restart-steps-approved-rolling-restart-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: rolling-restart-gate-approved-rolling-restart-run-slot
+    - name: rolling-restart-steps-approved-rolling-restart-run-slot
       inputs:
         parameters:
           - name: cluster

@@ -62,7 +62,7 @@ spec:
         value: ''
   artifactGC:
     strategy: Never
-  entrypoint: scale-cluster-gate
+  entrypoint: scale-cluster-steps
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -348,43 +348,6 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "5m"
-    - name: scale-cluster-gate
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: queue
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: servers
-                  value: '{{workflow.parameters.servers}}'
-                - name: routers
-                  value: '{{workflow.parameters.routers}}'
-                - name: delete-claims
-                  value: '{{workflow.parameters.delete-claims}}'
-                - name: allow-outage
-                  value: '{{workflow.parameters.allow-outage}}'
-                - name: dry-run
-                  value: '{{workflow.parameters.dry-run}}'
-                - name: timeout-seconds
-                  value: '{{workflow.parameters.timeout-seconds}}'
-                - name: transaction-seconds
-                  value: '{{workflow.parameters.transaction-seconds}}'
-                - name: accept
-                  value: '{{workflow.parameters.accept}}'
-                - name: max-pause-seconds
-                  value: '{{workflow.parameters.max-pause-seconds}}'
-                - name: can-ask
-                  value: "true"
-            template: scale-cluster-gate-plan-or-scale-cluster-run
-        - - name: approval
-            template: scale-cluster-gate-approved
-            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
     - name: afterwards
       steps:
         - - name: roll-back
@@ -542,7 +505,44 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: scale-cluster-gate-approved
+    - name: scale-cluster-steps
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: queue
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: servers
+                  value: '{{workflow.parameters.servers}}'
+                - name: routers
+                  value: '{{workflow.parameters.routers}}'
+                - name: delete-claims
+                  value: '{{workflow.parameters.delete-claims}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: transaction-seconds
+                  value: '{{workflow.parameters.transaction-seconds}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: max-pause-seconds
+                  value: '{{workflow.parameters.max-pause-seconds}}'
+                - name: can-ask
+                  value: "true"
+            template: scale-cluster-steps-plan-or-scale-cluster-run
+        - - name: approval
+            template: scale-cluster-steps-approved
+            when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
+    - name: scale-cluster-steps-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -577,11 +577,11 @@ spec:
                   value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: scale-cluster-gate-approved-scale-cluster-run
+            template: scale-cluster-steps-approved-scale-cluster-run
         - - name: renew-approval
-            template: scale-cluster-gate-approved
+            template: scale-cluster-steps-approved
             when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
-    - name: scale-cluster-gate-plan-or-scale-cluster-run
+    - name: scale-cluster-steps-plan-or-scale-cluster-run
       inputs:
         parameters:
           - name: cluster
@@ -634,11 +634,11 @@ spec:
                   value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: scale-cluster-gate-plan-or-scale-cluster-run-slot
+            template: scale-cluster-steps-plan-or-scale-cluster-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: scale-cluster-gate-plan-or-scale-cluster-run-slot
+    - name: scale-cluster-steps-plan-or-scale-cluster-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -705,7 +705,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: scale-cluster-gate-approved-scale-cluster-run
+    - name: scale-cluster-steps-approved-scale-cluster-run
       inputs:
         parameters:
           - name: cluster
@@ -758,11 +758,11 @@ spec:
                   value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: scale-cluster-gate-approved-scale-cluster-run-slot
+            template: scale-cluster-steps-approved-scale-cluster-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: scale-cluster-gate-approved-scale-cluster-run-slot
+    - name: scale-cluster-steps-approved-scale-cluster-run-slot
       inputs:
         parameters:
           - name: cluster

@@ -55,7 +55,7 @@ spec:
         value: ''
   artifactGC:
     strategy: Never
-  entrypoint: set-config-gate
+  entrypoint: set-config-steps
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -476,7 +476,7 @@ spec:
                 - name: approve
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
-    - name: set-config-gate
+    - name: set-config-steps
       retryStrategy:
         backoff:
           duration: "1s"
@@ -505,11 +505,11 @@ spec:
                   value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: set-config-gate-plan-or-set-config-run
+            template: set-config-steps-plan-or-set-config-run
         - - name: approval
-            template: set-config-gate-approved
+            template: set-config-steps-approved
             when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
-    - name: set-config-gate-approved
+    - name: set-config-steps-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -540,11 +540,11 @@ spec:
                   value: '{{workflow.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: "true"
-            template: set-config-gate-approved-set-config-run
+            template: set-config-steps-approved-set-config-run
         - - name: renew-approval
-            template: set-config-gate-approved
+            template: set-config-steps-approved
             when: '{{steps.queue.outputs.parameters.asks-approval}} == true'
-    - name: set-config-gate-plan-or-set-config-run
+    - name: set-config-steps-plan-or-set-config-run
       inputs:
         parameters:
           - name: cluster
@@ -591,11 +591,11 @@ spec:
                   value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: set-config-gate-plan-or-set-config-run-slot
+            template: set-config-steps-plan-or-set-config-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: set-config-gate-plan-or-set-config-run-slot
+    - name: set-config-steps-plan-or-set-config-run-slot
       inputs:
         parameters:
           - name: cluster
@@ -656,7 +656,7 @@ spec:
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: set-config-gate-approved-set-config-run
+    - name: set-config-steps-approved-set-config-run
       inputs:
         parameters:
           - name: cluster
@@ -703,11 +703,11 @@ spec:
                   value: '{{inputs.parameters.max-pause-seconds}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
-            template: set-config-gate-approved-set-config-run-slot
+            template: set-config-steps-approved-set-config-run-slot
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
-    - name: set-config-gate-approved-set-config-run-slot
+    - name: set-config-steps-approved-set-config-run-slot
       inputs:
         parameters:
           - name: cluster
