@@ -85,7 +85,7 @@ class Move:
     has_cut_over: bool = False
 
     def __post_init__(self) -> None:
-        if self.downtime:  # Stored records and callers of earlier releases give only the downtime.
+        if self.downtime:  # Records of earlier releases have only the downtime.
             object.__setattr__(self, "has_cut_over", True)
 
     @property
@@ -132,16 +132,8 @@ def active_move(cluster: Cluster) -> Move | None:
 
 def store(kube: Kube, cluster: Cluster, move: Move | None) -> None:
     """Replace or remove the record. Raise Conflict if the InnoDBCluster has changed since it was read."""
-    patch = {"metadata": {"annotations": {ANNOTATION: move and _to_json(move)}}}
+    patch = {"metadata": {"annotations": {ANNOTATION: move and json.dumps(asdict(move))}}}
     kube.patch_cluster(cluster.name, patch, resource_version=cluster.resource_version)
-
-
-def _to_json(move: Move) -> str:
-    values = asdict(move)
-    # Released versions ignore a record with an unknown key, and recognize a cut-over by a downtime that is not zero.
-    if values.pop("has_cut_over"):
-        values["downtime"] = move.downtime or 0.001
-    return json.dumps(values)
 
 
 def update(kube: Kube, move: Move, **changes: Any) -> Move:

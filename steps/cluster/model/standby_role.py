@@ -100,7 +100,7 @@ class Role:
     def stored(self) -> str:
         values = asdict(self)
         if not self.skipped:
-            del values["skipped"]  # Tiphys 0.6.0 cannot read a role with this field.
+            del values["skipped"]  # The digest of an existing role must not change.
         return json.dumps(values)
 
     def describe_skipped(self) -> str:

@@ -87,6 +87,4 @@ def status_of(cluster: Cluster) -> FollowerStatus:
 
 
 def save_status(kube: Kube, cluster: str, status: FollowerStatus) -> None:
-    # Tiphys 0.6.0 cannot read a status with the field `successor`.
-    values = {name: value for name, value in asdict(status).items() if value is not None}
-    kube.annotate(CLUSTERS, cluster, {ANNOTATION: json.dumps(values)})
+    kube.annotate(CLUSTERS, cluster, {ANNOTATION: json.dumps(asdict(status))})
