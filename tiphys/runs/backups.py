@@ -31,7 +31,7 @@ def decisions(
     clusters: Sequence[Object],
     namespace: str,
     read: Mapping[str, Sequence[str]],
-    bucket: Bucket | None,
+    bucket: Bucket,
 ) -> dict[str, Decision]:
     """Return the decision that prune-backups would make for each backup, using each cluster's retention rules.
 
@@ -44,7 +44,7 @@ def decisions(
     decided: dict[str, Decision] = {}
     for cluster, backup_namespace in sorted({(item.cluster, item.namespace) for item in catalog.backups}):
         rules = read_rules(by_name.get(cluster) if backup_namespace == namespace else None, {})
-        if bucket and backup_namespace == namespace:
+        if backup_namespace == namespace:
             # An unreadable prune record must not prevent a listing.
             with suppress(Refused, ObjectUnreadable):
                 plan = plan_backups(ownership_of(bucket, catalog, cluster, namespace, rules), rules, read)

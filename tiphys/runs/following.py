@@ -198,12 +198,12 @@ def tree(
     workflow: Object,
     lines: Mapping[str, str],
     width: int,
-    messages: Mapping[str, str] | None,
+    messages: Mapping[str, str],
     verbose: bool,
 ) -> Tree:
     """Return a tree with each step's icon, name, duration and message, and each running step's latest log message."""
     name, line_width = workflow["metadata"]["name"], max(width - 1, 20)
-    steps = _rows_with_messages(workflow, messages or {})
+    steps = _rows_with_messages(workflow, messages)
     message = _headline(workflow, steps)
     if not verbose:
         steps = working_steps(workflow, steps)

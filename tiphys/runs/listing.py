@@ -97,7 +97,7 @@ def in_width(text: str) -> list[str]:
 
 
 def run_rows(
-    workflows: Sequence[Object], limit: int, waits: Mapping[str, str] | None, now: datetime | None = None
+    workflows: Sequence[Object], limit: int, waits: Mapping[str, str], now: datetime | None = None
 ) -> list[dict[str, str]]:
     """Return table rows for up to `limit` runs, newest first. Ages are relative to `now`.
 
@@ -110,7 +110,7 @@ def run_rows(
     for run in ordered[:limit]:
         created = parse_time(run["metadata"].get("creationTimestamp"))
         action = waits_for(run)
-        cause = (waits or {}).get(run["metadata"]["name"]) or cause_of(run)
+        cause = waits.get(run["metadata"]["name"]) or cause_of(run)
         people = people_of(run)
         rows.append(
             {

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from steps.backups.loading.missing import MOST_NAMES
-from steps.backups.swap.column_pairs import Column, Pair, read_pairs
+from steps.backups.swap.column_pairs import Pair, read_pairs
 from steps.backups.swap.displaced_tables import DisplacedTables, Move
 from steps.backups.swap.staging import ForeignKey, Name, qualified
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
@@ -66,14 +66,13 @@ def _compare(connection: Connection, old: Name, new: Name) -> tuple[str, str]:
 
 
 def comparison_sql(
-    old: Name, new: Name, key: list[str], common: list[str], pairs: Mapping[str, Pair] | None
+    old: Name, new: Name, key: list[str], common: list[str], pairs: Mapping[str, Pair]
 ) -> tuple[str, str, str]:
     """Return the SQL fragments that compare an old table with a new one.
 
     They are a FROM clause that joins the tables, a condition for rows that are missing from the new table, and a
-    condition for rows that are equal in both. Without `pairs`, each column has the same name and type in both tables.
+    condition for rows that are equal in both.
     """
-    pairs = pairs or {name: Pair(Column(name), Column(name)) for name in (*key, *common)}
     joined = f"FROM {qualified(old)} o LEFT JOIN {qualified(new)} n ON {' AND '.join(pairs[c].joined for c in key)}"
     return joined, f"n.{pairs[key[0]].new.name} IS NULL", " AND ".join(pairs[name].same for name in common)
 

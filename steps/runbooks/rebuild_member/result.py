@@ -57,7 +57,7 @@ def wait_for_member(
     claim_uid: str,
     old_uuid: str,
     seconds: float,
-    clone: Clone | None,
+    clone: Clone,
     stall_seconds: float,
 ) -> Topology:
     """Wait until a server on a new volume is ONLINE, has caught up and has replaced the old one in the metadata.
@@ -81,10 +81,9 @@ def wait_for_member(
                 "volumeName or dataSource."
             )
         # Check this on every poll, because the operator can clone another member while it adds the server.
-        if clone:
-            progress = clone.advance(snapshot)
-            if not clone.is_complete:
-                return progress
+        progress = clone.advance(snapshot)
+        if not clone.is_complete:
+            return progress
         cloned.replace_forgotten(snapshot)
         if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, credentials):
             return missing

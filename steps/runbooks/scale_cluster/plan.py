@@ -189,13 +189,13 @@ def _removal_refusals(current: CurrentSize, target: int, allow_outage: bool) -> 
 def next_primary(
     topology: Topology,
     removed: Sequence[str],
-    weights: Mapping[str, int] | None,
-    queued: Mapping[str, int] | None,
+    weights: Mapping[str, int],
+    queued: Mapping[str, int],
 ) -> str:
     """Choose a new primary from the members that are not in `removed`. Return its pod, or "" if none is eligible.
 
     `weights` and `queued` are passed to :func:`steps.cluster.operations.election.choose_primary`.
     """
     candidates = [m for m in topology.online_members if m.pod and m.pod not in removed]
-    best = choose_primary(candidates, weights or {}, queued or {})
+    best = choose_primary(candidates, weights, queued)
     return best.pod if best else ""

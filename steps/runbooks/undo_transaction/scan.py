@@ -130,14 +130,14 @@ class Scan:
         store: Store,
         wanted: GtidSet,
         by_column: bool,
-        selection: TableSelection | None,
-        added: AddedColumns | None,
+        selection: TableSelection,
+        added: AddedColumns,
         derived: DerivedChanges | None,
     ) -> None:
         self._server, self._log, self._store, self._wanted = server, log, store, wanted
         self._by_column = by_column
-        self._selection = selection or TableSelection(server)
-        self._added = added or AddedColumns()
+        self._selection = selection
+        self._added = added
         self._derived = derived
         self.cascades = CascadeFinder(server, self._selection)
         self._new_triggers: dict[Name, set[str]] = {}

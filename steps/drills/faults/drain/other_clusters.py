@@ -82,7 +82,7 @@ def recently_restarted(servers: Iterable[Object], now: datetime) -> str:
 
 
 def clusters_that_block(
-    pods: Mapping[Key, Sequence[str]], clusters: Iterable[Cluster], declared: Mapping[str, Declarations] | None
+    pods: Mapping[Key, Sequence[str]], clusters: Iterable[Cluster], declared: Mapping[str, Declarations]
 ) -> list[str]:
     """Return one reason for each other cluster whose pods must not be evicted.
 
@@ -96,7 +96,7 @@ def clusters_that_block(
     for key, names in sorted(pods.items()):
         if (blocking := by_key.get(key)) is None:
             continue  # Pods left over from a deleted cluster need no protection.
-        declarations = (declared or {}).get(key[0], Declarations())
+        declarations = declared.get(key[0], Declarations())
         labels = declarations.apply(blocking).labels
         if refusal := declarations.drill_refusal(key[1]):
             reason = refusal

@@ -88,4 +88,4 @@ def test_long_notification_keeps_the_names():
 
 def test_list_of_runs_has_the_submitter_or_the_trigger():
     runs = [change().workflow, workflow("r2", labels={"tiphys.dev/trigger": "webhook"}), workflow("r3")]
-    assert [row["by"] for row in run_rows(runs, 3, waits=None)] == ["olga (claimed)", "webhook", ""]
+    assert [row["by"] for row in run_rows(runs, 3, waits={})] == ["olga (claimed)", "webhook", ""]

@@ -139,7 +139,7 @@ def test_steps_below_retry_nodes_are_shown_once_and_in_place():
         (1, "drill-undo-again", "Skipped"),
         (1, "tiphys-notify", "Succeeded"),
     ]
-    assert "drill-report: main: Error (exit code 20)" in str(tree(run, {}, width=80, messages=None, verbose=True).label)
+    assert "drill-report: main: Error (exit code 20)" in str(tree(run, {}, width=80, messages={}, verbose=True).label)
     assert [name for name, _, _ in steps_with_pods(run, "drill-measure")] == ["drill-measure"]
 
 

@@ -71,7 +71,7 @@ def views(run, capsys, log=()):
     return {
         "lines": lines,
         "tree": capsys.readouterr().out.splitlines()[0],
-        "runs": run_rows([run], 1, waits=None)[0]["note"],
+        "runs": run_rows([run], 1, waits={})[0]["note"],
         "notification": Wording("tiphys", "", "").failure(Run(run)).why,
     }
 
@@ -105,7 +105,7 @@ def test_error_without_a_pod_is_shown(capsys):
 
 def test_list_shows_why_a_pod_does_not_start():
     run = workflow("wf", "Running", message=PULL, node={"phase": "Pending"})
-    assert run_rows([run], 1, waits=None)[0]["note"] == PULL
+    assert run_rows([run], 1, waits={})[0]["note"] == PULL
 
 
 @pytest.mark.parametrize("root", ["Failed", "Succeeded"])

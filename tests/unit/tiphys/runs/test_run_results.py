@@ -43,7 +43,7 @@ def test_refusal_is_repeated_only_as_a_reason_and_idle_steps_are_hidden(capsys):
     ChangeLines(verbose=False).show(workflow, StepMessages(SimpleNamespace()))
     lines = capsys.readouterr().err
     assert [line.split()[1] for line in lines.splitlines() if line[0] != " "] == ["change", "wf"]
-    Console(width=80).print(tree(workflow, {}, verbose=False, width=80, messages=None))
+    Console(width=80).print(tree(workflow, {}, verbose=False, width=80, messages={}))
     drawn = capsys.readouterr().out
     assert len(drawn.splitlines()) == 2
     for progress, ending in ((lines, summary(workflow, verbose=False)), (drawn, result(workflow))):

@@ -68,7 +68,7 @@ def test_tree_shows_a_resume_hint_and_fits_the_terminal() -> None:
     _, form, work = rows(workflow, NOW)
     assert form.phase == "Suspended" and work.seconds == 28.0
     console = Console(width=80, record=True, file=io.StringIO())
-    console.print(tree(workflow, {"work": "x" * 300}, 80, messages=None, verbose=True))
+    console.print(tree(workflow, {"work": "x" * 300}, 80, messages={}, verbose=True))
     text = console.export_text()
     assert "waits for input: tiphys resume wf -p approve=YES|NO" in text
     assert max(map(len, text.splitlines())) <= 80
@@ -230,7 +230,7 @@ def test_runs_are_sorted_newest_first() -> None:
         [created_run("a", "2026-11-21T12:00:10Z"), waiting, created_run("c", "2026-11-20T12:00:00Z")],
         2,
         now=NOW,
-        waits=None,
+        waits={},
     )
     assert [(row["name"], row["phase"], row["age"]) for row in found] == [
         ("b", "Suspended", "10s"),
@@ -238,7 +238,7 @@ def test_runs_are_sorted_newest_first() -> None:
     ]
     scheduled = created_run("r", "2026-11-21T12:00:10Z")
     scheduled["metadata"]["labels"] = {"workflows.argoproj.io/cron-workflow": "reap"}
-    assert run_rows([scheduled], 1, now=NOW, waits=None)[0]["template"] == "reap"
+    assert run_rows([scheduled], 1, now=NOW, waits={})[0]["template"] == "reap"
     assert table(found, ("name", "phase", ""))[1] == f"b     Suspended  {found[0]['note']}"
 
 

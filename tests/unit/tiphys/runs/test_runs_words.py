@@ -83,7 +83,7 @@ def test_long_wait_reason_wraps_at_80_columns() -> None:
     console = Console(width=80, record=True, file=io.StringIO())
     latest = newest([STUCK])
     assert latest is not None
-    console.print(tree(workflow, {"deploy": latest.text}, 77, messages=None, verbose=True))
+    console.print(tree(workflow, {"deploy": latest.text}, 77, messages={}, verbose=True))
     text = console.export_text()
     assert max(map(len, text.splitlines())) <= 77
     whole = "".join(word for word in text.split() if word not in "│├──└")
