@@ -141,7 +141,7 @@ class _Found:
     accepted: Sequence[str] = ()
 
 
-class _CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
+class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
     declaration = RUNBOOK
     always_asks = True
     _copied_accounts: Accounts | None = None
@@ -387,9 +387,9 @@ def _raise_counters(target: Connection, source: Inventory, copy: Inventory) -> N
                 query(target, f"ALTER TABLE {name} AUTO_INCREMENT = {theirs[2]}, ALGORITHM = INPLACE")
 
 
-def _settled(options: CutOverOptions) -> _CutOver:
+def _settled(options: CutOverOptions) -> CutOver:
     """Return the change, after ending the interrupted attempt that may be keeping the applications from writing."""
-    change = _CutOver(options)
+    change = CutOver(options)
     if not change.dry_run and not lock_refusals(change.kube.cluster(change.cluster), change.workflow):
         settle(change.kube, change.cluster)
     return change

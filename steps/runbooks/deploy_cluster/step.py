@@ -191,7 +191,7 @@ class _Found:
     patch: dict[str, Any]
 
 
-class _Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
+class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
     declaration = RUNBOOK
     result = DeployClusterOutputs(
         change="", primary="", members_online=0, drills="", router_address="", seconds=0, summary=""
@@ -348,7 +348,7 @@ def deploy_cluster(options: DeployOptions) -> DeployClusterOutputs:
     through the Router and reads it back on every member. Running it again changes nothing. It never removes servers or
     Routers; use scale-cluster for that.
     """
-    return _Deployment(options).run()
+    return Deployment(options).run()
 
 
 def create_or_update(kube: Kube, cluster: str, request: ClusterRequest, earlier: Earlier | None = None) -> str:

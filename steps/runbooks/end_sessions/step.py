@@ -100,7 +100,7 @@ class _Found:
     unused: Mapping[str, set[int]]
 
 
-class _EndSessions(Change[SessionOptions, EndSessionsOutputs, _Found]):
+class EndSessions(Change[SessionOptions, EndSessionsOutputs, _Found]):
     declaration = RUNBOOK
     records_start = True
 
@@ -307,7 +307,7 @@ def _outdated_notes(names: Sequence[Named]) -> list[str]:
 @step("sessions-preflight", "preflight")
 def sessions_preflight(options: PreflightOptions) -> PreflightOutputs:
     """Show the sessions that would be ended, and what would be rolled back. A dry run ends after this step."""
-    change = _EndSessions(options)
+    change = EndSessions(options)
     outputs = change.preflight(change.preflight_outputs)
     log("plan-made", plan=outputs.plan, dry_run=options.dry_run)
     return outputs
@@ -316,4 +316,4 @@ def sessions_preflight(options: PreflightOptions) -> PreflightOutputs:
 @step(RUNBOOK.name, "change")
 def end_sessions(options: SessionOptions) -> EndSessionsOutputs:
     """End the named work if it is still the same, and wait until the sessions that it has blocked go on."""
-    return _EndSessions(options).run()
+    return EndSessions(options).run()

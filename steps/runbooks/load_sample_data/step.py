@@ -79,7 +79,7 @@ class _Found:
     topology: Topology
 
 
-class _SampleLoad(Change[SampleDataOptions, LoadSampleDataOutputs, _Found]):
+class SampleLoad(Change[SampleDataOptions, LoadSampleDataOutputs, _Found]):
     declaration = RUNBOOK
     loaded: LoadSampleDataOutputs | None = None
 
@@ -134,7 +134,7 @@ def load_sample_data(options: SampleDataOptions) -> LoadSampleDataOutputs:
     """
     if options.schema.lower() in SYSTEM_SCHEMAS:
         raise BadParameters(f"schema: {options.schema} is a system schema. Choose another name.")
-    return _SampleLoad(options).run()
+    return SampleLoad(options).run()
 
 
 def fill(

@@ -113,7 +113,7 @@ class _Found:
     later_cures: Sequence[Advice] = ()
 
 
-class _MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
+class MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
     """The parts that the modes of the step have in common."""
 
     declaration = RUNBOOK
@@ -169,7 +169,7 @@ class _MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
         retry_on_conflict(lambda: store(self.kube, self.kube.cluster(self.cluster), move), "The move was not recorded")
 
 
-class _Follow(_MoveChange):
+class Follow(MoveChange):
     """Starts or continues a move."""
 
     def plan_move(self, target: Connection, move: Move | None) -> Plan[_Found]:
@@ -390,7 +390,7 @@ class _Follow(_MoveChange):
         return path
 
 
-class _Pause(_MoveChange):
+class Pause(MoveChange):
     """Removes the channel, so that the servers can be restarted or the primary can change."""
 
     def plan_move(self, target: Connection, move: Move | None) -> Plan[_Found]:
@@ -407,7 +407,7 @@ class _Pause(_MoveChange):
         self.verdict, self.result = "paused", f"The move is paused. The source must keep {move.file} and later binlogs."
 
 
-class _Abandon(_MoveChange):
+class Abandon(MoveChange):
     """Ends a move without contacting the source."""
 
     def plan_move(self, target: Connection, move: Move | None) -> Plan[_Found]:
@@ -438,7 +438,7 @@ def migrate_in(options: MigrateInOptions) -> MigrateInOutputs:
     if options.pause + options.start_over + options.abandon > 1:
         raise BadParameters("Set only one of pause, start-over and abandon.")
     if options.abandon:
-        return _Abandon(options).run()
+        return Abandon(options).run()
     if options.pause:
-        return _Pause(options).run()
-    return _Follow(options).run()
+        return Pause(options).run()
+    return Follow(options).run()

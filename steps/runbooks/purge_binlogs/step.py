@@ -73,7 +73,7 @@ class _Found:
     text: str
 
 
-class _PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs, _Found]):
+class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs, _Found]):
     declaration = RUNBOOK
     records_start = True
 
@@ -156,7 +156,7 @@ class _PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs, _Found]):
 @step(RUNBOOK.name, "change")
 def purge_binlogs(options: PurgeBinlogsOptions) -> PurgeBinlogsOutputs:
     """Purge the binary log files that the archive and all servers already have, and that are older than `keep`."""
-    return _PurgeBinlogs(options).run()
+    return PurgeBinlogs(options).run()
 
 
 def survey_cluster(kube: Kube, cluster: str) -> Survey:

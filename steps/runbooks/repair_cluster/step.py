@@ -128,7 +128,7 @@ class _Found:
     advice: Sequence[Advice]
 
 
-class _RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
+class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
     """The repair of a cluster. The preflight passes only `options`.
 
     Args:
@@ -251,7 +251,7 @@ class _RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
 @step("repair-preflight", "preflight")
 def repair_preflight(options: RepairPreflightOptions) -> RepairPreflightOutputs:
     """Show the state of each member and the plan for the repair. A dry run ends after this step."""
-    repair = _RepairCluster(options)
+    repair = RepairCluster(options)
     outputs = repair.preflight(repair.preflight_outputs)
     log("plan-made", plan=outputs.plan, dry_run=options.dry_run)
     return outputs
@@ -268,7 +268,7 @@ def repair_cluster(options: RepairClusterOptions) -> RepairClusterOutputs:
         required = GtidSet.parse(options.kept_gtids or "")
     except ValueError as error:
         raise BadParameters(f"kept-gtids: {error}. Pass the output of repair-preflight.") from error
-    return _RepairCluster(options, required=required, seconds=options.timeout_seconds).run()
+    return RepairCluster(options, required=required, seconds=options.timeout_seconds).run()
 
 
 def _request(cluster: Cluster, options: RepairOptions) -> Request:

@@ -87,7 +87,7 @@ class _Found:
     git_change: str = ""
 
 
-class _ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found]):
+class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found]):
     declaration = RUNBOOK
     polls_stop_reason = True
     growth: Growth | None = None
@@ -215,4 +215,4 @@ def resize_storage(options: ResizeStorageOptions) -> ResizeStorageOutputs:
 
     The cluster need not be healthy. A server is restarted only if its file system cannot grow while it is mounted.
     """
-    return _ResizeStorage(options).run()
+    return ResizeStorage(options).run()

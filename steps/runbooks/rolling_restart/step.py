@@ -85,7 +85,7 @@ class _Found:
     earlier: Sequence[str]
 
 
-class _RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs, _Found]):
+class RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs, _Found]):
     declaration = RUNBOOK
     completed = "All servers were restarted"
     _already_stopped: Sequence[str] = ()
@@ -177,4 +177,4 @@ def rolling_restart(options: RollingRestartOptions) -> RollingRestartOutputs:
     Each member must be ONLINE and caught up before the next one stops. If a member does not rejoin or the quorum would
     be at risk, the step stops and leaves the other members running.
     """
-    return _RollingRestart(options).run()
+    return RollingRestart(options).run()

@@ -114,7 +114,7 @@ class _Found:
     git_change: str = ""
 
 
-class _ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
+class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     declaration = RUNBOOK
 
     def __init__(self, options: ScaleClusterOptions) -> None:
@@ -314,7 +314,7 @@ def scale_cluster(options: ScaleClusterOptions) -> ScaleClusterOutputs:
     before the next change. If the primary is to be removed, another member becomes the primary first. Changes that
     would break the quorum are refused. A server that an earlier run has left without the members' settings gets them.
     """
-    return _ScaleCluster(options).run()
+    return ScaleCluster(options).run()
 
 
 def _spec_change(current: CurrentSize, servers: int | None, routers: int | None) -> dict[str, Any]:

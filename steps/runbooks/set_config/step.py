@@ -85,7 +85,7 @@ class _Found:
     is_refused: bool = False
 
 
-class _SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
+class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
     """A change of settings. It has no test clients, so it is not a `MeasuredChange`."""
 
     declaration = RUNBOOK
@@ -235,7 +235,7 @@ def set_config(options: SetConfigOptions) -> SetConfigOutputs:
     Static variables are applied by a rolling restart. The settings are first validated on each member. If a member
     still rejects one, all changes are rolled back.
     """
-    return _SetConfig(options).run()
+    return SetConfig(options).run()
 
 
 def refusals(snapshot: ClusterSnapshot, workflow: str) -> list[str]:

@@ -109,7 +109,7 @@ class _Found:
     git_change: str = ""
 
 
-class _SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Found]):
+class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Found]):
     declaration = RUNBOOK
     rollout: Rollout | None = None
     _later_warnings: Sequence[str] = ()
@@ -263,7 +263,7 @@ def set_resources(options: SetResourcesOptions) -> SetResourcesOutputs:
     The change is rolled back if a pod stays Pending or is killed for lack of memory, unless servers were already down
     because of OOM kills.
     """
-    return _SetResources(options).run()
+    return SetResources(options).run()
 
 
 def outputs_of(run: MeasuredRun, summary: str, warnings: Sequence[str], git_change: str) -> SetResourcesOutputs:

@@ -104,7 +104,7 @@ class _Found:
     obstacles: Sequence[Finding]
 
 
-class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
+class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
     """One attempt to switch the mode.
 
     Attributes:
@@ -269,7 +269,7 @@ class _SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
 @step(RUNBOOK.name, "change")
 def set_topology(options: SetTopologyOptions) -> SetTopologyOutputs:
     """Switch a group to multi-primary mode or back, and verify it with the majority view and with test writes."""
-    return _SetTopology(options).run()
+    return SetTopology(options).run()
 
 
 def _warnings(lifetime: str | None) -> list[str]:

@@ -101,7 +101,7 @@ class _Found:
     alternatives: Sequence[str] = ()
 
 
-class _SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _Found]):
+class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _Found]):
     declaration = RUNBOOK
     interval = INTERVAL_SECONDS
     completed = "The primary was switched"
@@ -254,7 +254,7 @@ class _SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, 
 @step(NAME, "change")
 def switch_primary(options: SwitchPrimaryOptions) -> SwitchPrimaryOutputs:
     """Make another member the primary, verify that the majority agrees, and wait until every Router follows."""
-    return _SwitchPrimary(options).run()
+    return SwitchPrimary(options).run()
 
 
 def describe_routers(routers: int) -> str:

@@ -228,7 +228,7 @@ class _Found:
     state: Mapping[str, Any]
 
 
-class _UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs, _Found]):
+class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs, _Found]):
     declaration = RUNBOOK
     completed = "All members now run the new version"
     upgrade: RollingUpgrade | None = None
@@ -320,7 +320,7 @@ def upgrade_cluster(options: UpgradeClusterOptions) -> UpgradeClusterOutputs:
     The checks of check-upgrade run first. Each server must catch up and report the new version before the next one
     stops. If a server fails to start, the upgrade is rolled back as far as MySQL allows.
     """
-    return _UpgradeCluster(options).run()
+    return UpgradeCluster(options).run()
 
 
 def _request(kube: Kube, options: CheckUpgradeOptions | UpgradeClusterOptions, *, make_backup: bool) -> UpgradeRequest:

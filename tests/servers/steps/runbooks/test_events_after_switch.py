@@ -19,7 +19,7 @@ from steps.orchestration.diagnosis.diagnose import diagnose_cluster
 from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight
-from steps.runbooks.switch_primary.step import _SwitchPrimary
+from steps.runbooks.switch_primary.step import SwitchPrimary
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
 from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
@@ -143,7 +143,7 @@ def test_interrupted_run_is_finished_from_its_record(group, kube, monkeypatch, s
         raise Temporary("The pod is evicted.")
 
     with monkeypatch.context() as patch, pytest.raises(Temporary):
-        patch.setattr(_SwitchPrimary, "verify", interrupt)
+        patch.setattr(SwitchPrimary, "verify", interrupt)
         switch("demo-1")
     forget_status(group[0])
     if successor == "retry":

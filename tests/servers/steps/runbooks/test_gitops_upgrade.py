@@ -8,7 +8,7 @@ import pytest
 
 from steps.core.errors import StepError
 from steps.runbooks.upgrade_cluster.rollback import set_version
-from steps.runbooks.upgrade_cluster.step import _UpgradeCluster
+from steps.runbooks.upgrade_cluster.step import UpgradeCluster
 from tests.help.mysql.releases import INSTALLED, PREVIOUS
 from tests.help.runbooks.upgrade import Platform, assert_settled, pod_uids, upgrade
 from tests.help.runbooks.upgrade import platform as platform  # Imported as a pytest fixture.
@@ -17,10 +17,10 @@ pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
 
 
 def test_revert_after_the_first_server_stops_the_upgrade(platform: Platform, monkeypatch: pytest.MonkeyPatch) -> None:
-    kube, before, record = platform.kube, pod_uids(platform), _UpgradeCluster.record
+    kube, before, record = platform.kube, pod_uids(platform), UpgradeCluster.record
     kube.label("innodbclusters", "demo", {"kustomize.toolkit.fluxcd.io/name": "db"})
 
-    def record_and_revert(run: _UpgradeCluster, progress: Any) -> None:
+    def record_and_revert(run: UpgradeCluster, progress: Any) -> None:
         record(run, progress)
         if progress.kind == "restarted":
             set_version(kube, "demo", PREVIOUS, None)
@@ -29,7 +29,7 @@ def test_revert_after_the_first_server_stops_the_upgrade(platform: Platform, mon
         monkeypatch.context() as patch,
         pytest.raises(StepError, match=rf"probably by Flux.*rolled back to {PREVIOUS}"),
     ):
-        patch.setattr(_UpgradeCluster, "record", record_and_revert)
+        patch.setattr(UpgradeCluster, "record", record_and_revert)
         upgrade(INSTALLED, sync_paused=True)
     assert sum(uid != before[name] for name, uid in pod_uids(platform).items()) == 1
     assert_settled(kube, PREVIOUS)

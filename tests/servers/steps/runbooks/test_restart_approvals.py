@@ -10,9 +10,9 @@ from steps.cluster.model.policy import approved_plan, protection
 from steps.cluster.model.policy.approval import AWAITS_APPROVAL
 from steps.cluster.model.policy.declaration import PROTECTED
 from steps.core.errors import Refused
-from steps.runbooks.set_config.step import _SetConfig, set_config
-from steps.runbooks.set_resources.step import _SetResources, set_resources
-from steps.runbooks.upgrade_cluster.step import _UpgradeCluster, check_upgrade, upgrade_cluster
+from steps.runbooks.set_config.step import SetConfig, set_config
+from steps.runbooks.set_resources.step import SetResources, set_resources
+from steps.runbooks.upgrade_cluster.step import UpgradeCluster, check_upgrade, upgrade_cluster
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
 from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.variation, pytest.mark.timeout(900), pytest.mark.usefi
 def applied(monkeypatch):
     """The names of the runbooks that have reached `apply`, which changes nothing in these tests."""
     names = []
-    for change in (_SetConfig, _SetResources, _UpgradeCluster):
+    for change in (SetConfig, SetResources, UpgradeCluster):
         monkeypatch.setattr(change, "apply", lambda self, found: names.append(self.declaration.name))
         monkeypatch.setattr(change, "verify", lambda self, found: None)
     return names

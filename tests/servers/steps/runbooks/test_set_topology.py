@@ -223,7 +223,7 @@ def test_refusal_skips_the_exit_handler_unless_an_earlier_attempt_started_the_sw
         with monkeypatch.context() as patch, pytest.raises(Refused, match="injected"):
             patch.setenv("TIPHYS_WORKFLOW", "run-1")
             patch.setenv("STEP_OUTPUTS", str(tmp_path))
-            patch.setattr(set_topology_step._SetTopology, "lock_refusals", lambda *_: ["injected"])
+            patch.setattr(set_topology_step.SetTopology, "lock_refusals", lambda *_: ["injected"])
             change("multi-primary")
         return (tmp_path / UNCHANGED).exists()
 

@@ -51,8 +51,8 @@ def connected(change, cluster):
 def scale_up(cluster, monkeypatch, timeout):
     stub(monkeypatch, scale, "configure_server")
     monkeypatch.setattr(scale, "JoiningServers", lambda *_: Mock(assist=lambda _: ""))
-    monkeypatch.setattr(scale._ScaleCluster, "_history_store", MagicMock())
-    change = connected(scale._ScaleCluster(scale.ScaleClusterOptions(**TARGET, timeout_seconds=timeout)), cluster)
+    monkeypatch.setattr(scale.ScaleCluster, "_history_store", MagicMock())
+    change = connected(scale.ScaleCluster(scale.ScaleClusterOptions(**TARGET, timeout_seconds=timeout)), cluster)
     change.apply(SimpleNamespace(scaling=SimpleNamespace(actions=[Action("add-server", 3, POD)])))
 
 
@@ -65,7 +65,7 @@ def deploy_more(cluster, monkeypatch, timeout):
         monkeypatch.setattr(deploy, name, lambda *_: [])
     cluster.kube.find_cluster = cluster.kube.cluster
     options = deploy.DeployOptions(namespace="tiphys", cluster="demo", timeout_seconds=timeout)
-    change = connected(deploy._Deployment(options), cluster)
+    change = connected(deploy.Deployment(options), cluster)
     found = change.plan().found
     change.apply(found)
     assert change._deadline(found) > polling.now(), "the test write needs time too"
@@ -198,7 +198,7 @@ def test_scale_down_waits_while_the_remaining_members_catch_up(monkeypatch, free
     monkeypatch.setattr(scale, "_claim_uids", lambda _: {})
     monkeypatch.setattr(scale.removal, "check", lambda *_: Mock(refusals=[], held={"demo-1": None}))
     monkeypatch.setattr(scale.removal, "lagging", lambda *_: "" if cluster.state == "ONLINE" else "behind")
-    change = connected(scale._ScaleCluster(scale.ScaleClusterOptions(**TARGET)), cluster)
+    change = connected(scale.ScaleCluster(scale.ScaleClusterOptions(**TARGET)), cluster)
     with pytest.raises(TimedOut, match="demo-1 was not removed") if freezes else nullcontext():
         change._secure_data(Action("remove-server", 2, "demo-1"))
     assert polling.now() > HOUR
@@ -217,7 +217,7 @@ def test_given_timeout_limits_the_total_time(runbook, monkeypatch):
 def test_second_scale_up_accepts_that_the_operator_is_adding_its_server(monkeypatch, kind, is_refused):
     monkeypatch.setattr(scale.removal, "check", lambda *_: Mock(refusals=[]))
     cluster = LargeCluster(clones=True)
-    change = connected(scale._ScaleCluster(scale.ScaleClusterOptions(**TARGET)), cluster)
+    change = connected(scale.ScaleCluster(scale.ScaleClusterOptions(**TARGET)), cluster)
     change.snapshot = replace(cluster.snapshot(), pending=PendingWork(unfinished=(POD,)))
     scaling = scale.Scaling((Action(kind, 3, POD), Action("add-server", 4, "demo-3")))
     assert bool(change._refusals(Mock(), scaling)) == is_refused

@@ -23,7 +23,7 @@ from tests.help.waiting import eventually
 
 STEP, ENDING = "steps.runbooks.cut_over.step", "steps.migration.ending"
 BEFORE = [f"{STEP}.copy_accounts", f"{ENDING}.update", f"{STEP}.freeze", f"{STEP}._raise_counters"]
-AFTER = [f"{STEP}._CutOver._close_source", *(f"{ENDING}.{name}" for name in ("alter_event", "set_locked"))]
+AFTER = [f"{STEP}.CutOver._close_source", *(f"{ENDING}.{name}" for name in ("alter_event", "set_locked"))]
 AFTER += [f"{STEP}.open_cluster"]
 KILLS = [f"{where} {then}" for where in BEFORE + AFTER for then in ("retry", "handler", "reap")]
 
