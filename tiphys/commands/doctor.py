@@ -109,6 +109,7 @@ def _examine(
         check_quota,
         check_reports,
         check_step_image,
+        check_upgrade,
     )
     from tiphys.doctor import run as checks
     from tiphys.install import existing, instance, pack, plan, selection
@@ -143,6 +144,7 @@ def _examine(
         check_bucket.check(kube, s3),
         check_reports.check(kube),
         check_parts.check(kube, found, events=options.events),
+        check_upgrade.check(kube, found, objects),
         check_delegation.check(kube),
         check_argo.check_installed(found.objects, options.instance_id),
         check_quota.check(

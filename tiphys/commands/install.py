@@ -195,7 +195,7 @@ def install(  # noqa: C901
     bus.keep_stream_config(kube, objects)
     s3_secrets = credentials.s3_objects(s3, options.own_repository) if s3 else []
     if not skip_checks:
-        _check_cluster(kube, objects, s3, then_wait and not (dry_run or diff))
+        _check_cluster(kube, found, objects, s3, then_wait and not (dry_run or diff))
     credentials.refuse_unmanaged(kube, s3_secrets)
     s3_secrets = report_encryption.follow_settings(kube, s3_secrets, found.settings)
     pod_values.add_common_labels(s3_secrets, options.values)
@@ -357,18 +357,20 @@ def _check_image(kube: Kube, objects: list[dict[str, Any]], outcome: str, hint: 
             raise ToolError(f"{outcome}, because the step image does not work. Fix it and install again{hint}")
 
 
-def _check_cluster(kube: Kube, objects: list[dict[str, Any]], s3: S3 | None, then_wait: bool) -> None:
+def _check_cluster(kube: Kube, found: Existing, objects: list[dict[str, Any]], s3: S3 | None, then_wait: bool) -> None:
     """Run the doctor checks and print any problems.
 
     Raises:
         ToolError: The install would fail, or would wait for something that cannot become ready.
     """
+    from tiphys.doctor import check_upgrade
     from tiphys.doctor.check_parts import repository
     from tiphys.doctor.findings import ERROR, OK
     from tiphys.doctor.run import examine
     from tiphys.install.bus import needs_default_class
 
     results = [*examine(kube, objects, s3), *(() if s3 else repository(kube, objects))]
+    results += check_upgrade.check(kube, found, objects)
     for result in results:
         if result.level != OK:
             _print_finding(result.for_namespace(kube.namespace))
