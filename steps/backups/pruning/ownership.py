@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import cached_property
 
 from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
@@ -22,12 +22,6 @@ from steps.backups.pruning.record import UNKNOWN, PruneRecord, read_records
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.inventory import list_objects
 from steps.clients.s3.retry import ObjectUnreadable
-
-LOST_AFTER = timedelta(days=45)
-"""Another installation is lost if it writes nothing for this long while ours does. A monthly schedule is shorter."""
-
-LONGEST_PAUSE = timedelta(days=14)
-"""A longer pause between our prune runs restarts `LOST_AFTER`, because the cause may have stopped the others too."""
 
 
 @dataclass
@@ -116,10 +110,9 @@ class Ownership:
     def record(self) -> PruneRecord:
         """The record of this run."""
         now = self.catalog.at
-        last = self.last_record or PruneRecord(self.annotation, min(self._our_times, default=now), now, {})
-        since = last.since if now - last.written <= LONGEST_PAUSE else now
+        last = self.last_record or PruneRecord(self.annotation, now, {})
         adopted = last.adopted | dict.fromkeys(self.adopt, now)
-        return PruneRecord(self.annotation or last.annotation, since, now, adopted)
+        return PruneRecord(self.annotation or last.annotation, now, adopted)
 
     def _is_adopted(self, owner: str, written: datetime | None) -> bool:
         adopted = self.record.adopted.get(owner or UNKNOWN)
@@ -155,17 +148,12 @@ class Ownership:
 
     @cached_property
     def _rivals(self) -> dict[str, str]:
-        """The other installations under our prefix whose data must be kept, each with the reason."""
-        rivals = {}
-        for owner, written in self._last_writes().items():
-            quiet_since = max(written, self.record.since)
-            if self._is_adopted(owner, written):
-                continue
-            if max(self._our_times, default=quiet_since) - quiet_since < LOST_AFTER:
-                rivals[owner] = f"which last wrote on {written:%Y-%m-%d} and may still be in use"
-            elif owner in self._records and self._records[owner].annotation and not self.record.annotation:
-                rivals[owner] = f"which had the rules {self._records[owner].annotation!r}, and this cluster has none"
-        return rivals
+        """The other installations under our prefix that are not adopted, however long they have been silent."""
+        return {
+            owner: f"which last wrote on {written:%Y-%m-%d}"
+            for owner, written in self._last_writes().items()
+            if not self._is_adopted(owner, written)
+        }
 
     def _last_writes(self) -> dict[str, datetime]:
         """Return the time at which each other installation last wrote a backup, a binlog status or a prune record."""

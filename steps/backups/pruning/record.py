@@ -25,18 +25,17 @@ class PruneRecord:
     Attributes:
         annotation: The last retention annotation that the cluster had, or an empty string. It is None if no run has
             seen the cluster.
-        since: Start of the installation's current series of prune runs.
         written: Time of the last run.
         adopted: Time of each adoption, by the ID of the former owner. Data that is written later is not adopted.
     """
 
     annotation: str | None
-    since: datetime
     written: datetime
     adopted: dict[str, datetime]
 
     def dump(self) -> bytes:
-        return json.dumps(vars(self), default=datetime.isoformat, indent=1).encode()
+        document = {**vars(self), "since": self.written}  # An installation of 0.9.0 in the same bucket requires it.
+        return json.dumps(document, default=datetime.isoformat, indent=1).encode()
 
 
 def record_key(namespace: str, cluster: str, owner: str) -> str:
@@ -51,7 +50,6 @@ def read_records(bucket: Bucket, namespace: str, cluster: str) -> dict[str, Prun
             document = json.loads(bucket.get(stored.key))
             records[stored.key.rpartition("/")[2].removesuffix(".json")] = PruneRecord(
                 None if document["annotation"] is None else str(document["annotation"]),
-                require_time(document["since"]),
                 require_time(document["written"]),
                 {owner: require_time(at) for owner, at in document["adopted"].items()},
             )

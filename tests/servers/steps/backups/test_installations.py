@@ -14,7 +14,7 @@ from steps.backups.binlogs.recovery_plan import RecoveryTarget
 from steps.backups.catalog.earlier_clusters import release_earlier
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.origin import origin_fields
-from steps.backups.pruning.record import PruneRecord, record_key
+from steps.backups.pruning.record import record_key
 from steps.backups.recovery.target import find_plan
 from steps.clients.kube import installation
 from steps.clients.s3.bucket import Bucket
@@ -82,11 +82,6 @@ def prune(monkeypatch, tmp_path):
 
 def names(bucket):
     return set(bucket.own.folders("backups/"))
-
-
-def put_prune_record(bucket, owner, since, written, annotation=""):
-    record = PruneRecord(annotation, NOW - timedelta(days=since), NOW - timedelta(days=written), {})
-    bucket.put(record_key("tiphys", "demo", owner), record.dump())
 
 
 def archive(bucket, days, owner):
@@ -187,41 +182,17 @@ def test_adoption_is_previewed_remembered_and_limited_to_existing_data(root, tea
         prune(team, adopt="true")
 
 
-@pytest.mark.variation
-@pytest.mark.parametrize(
-    ("their_backup", "our_since", "our_last_run", "their_last_run", "removed"),
-    [(47, 47, 1, None, 1), (32, 99, 1, None, 0), (99, 10, 1, None, 0), (99, 99, 20, None, 0), (99, 99, 1, 2, 0)],
-    ids=["lost", "monthly schedule", "we are new", "we paused too", "they still prune"],
-)
-def test_installation_is_lost_only_after_a_long_silence_while_we_write(
-    root, prune, their_backup, our_since, our_last_run, their_last_run, removed
-):
-    put_backup(root, their_backup, owner=THEM)
+def test_silent_installation_keeps_its_data_until_it_is_adopted(root, age, prune):
+    archive(root, 400, THEM)
+    put_backup(root, 99, owner=US)
     put_backup(root, 1, owner=US)
-    put_prune_record(root, US, our_since, our_last_run)
-    if their_last_run:
-        put_prune_record(root, THEM, 99, their_last_run)
-    assert prune(root).removed == removed
-
-
-def test_installation_that_only_archives_binlogs_is_not_lost(root, age, prune):
-    archive(root, 200, THEM)
-    put_backup(root, 1, owner=US)
-    put_prune_record(root, US, 99, 1)
+    record = {"annotation": "", "since": NOW - timedelta(days=99), "written": NOW - timedelta(days=1), "adopted": {}}
+    root.put(record_key("tiphys", "demo", US), json.dumps(record, default=str).encode())
     release_oldest(root)
-    assert prune(root).removed == 0
     age()
-    assert prune(root).removed == 1 and not root.keys("binlogs/")
-
-
-def test_lost_installation_with_rules_is_not_pruned_with_the_defaults(root, prune):
-    for days in (100, 100.001, 100.002, 100.003, 100.004):
-        put_backup(root, days, owner=THEM)
-    put_backup(root, 1, owner=US)
-    put_prune_record(root, US, 99, 1)
-    put_prune_record(root, THEM, 300, 100, "keep-last=30")
-    assert "had the rules 'keep-last=30'" in prune(root, "").plan and len(names(root)) == 6
-    assert prune(root).removed == 5
+    outputs = prune(root)
+    assert outputs.removed == 1 and f"adopt={THEM}" in outputs.plan and root.keys("binlogs/")
+    assert prune(root, adopt=THEM).removed == 1 and not root.keys("binlogs/")
 
 
 @pytest.mark.variation
