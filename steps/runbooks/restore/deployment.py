@@ -60,7 +60,7 @@ def plain_cluster(
     lacks = lacking(source, build_cluster(cluster, request, profiles or Profiles()))
     sentences = [f"{cluster} will lack these parts of {source.name}: {', '.join(lacks)}."] if lacks else []
     if is_production({ENVIRONMENT_LABEL: source.environment}):
-        sentences.append(f"{source.name} is a production cluster, but by default {cluster} allows drills.")
+        sentences.append(f"{source.name} is a production cluster, but by default {cluster} is a test cluster.")
     warning = " ".join([*sentences, f"Set like=backup to reproduce {source.name}."]) if sentences else ""
     return Deployment(request, not_copied=[*lacks, *source.omitted], warning=warning)
 

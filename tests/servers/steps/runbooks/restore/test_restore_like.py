@@ -244,7 +244,7 @@ def test_restore_without_like_keeps_its_defaults_and_names_what_the_copy_lacks(b
     assert lacks <= set(found.not_copied.split(", "))
     events = [json.loads(line) for line in capsys.readouterr().err.splitlines()]
     (warning,) = [event["message"] for event in events if event["event"] == "warning-given"]
-    assert "allows drills" in warning and "like=backup" in warning
+    assert "is a test cluster" in warning and "like=backup" in warning
 
 
 @pytest.mark.parametrize(("encrypted", "dependencies"), [(True, True), (True, False), (False, True)])
