@@ -226,7 +226,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
             current,
             weights=election_weights(topology, self.credentials),
             queued=applier_queues(topology.primary, self.credentials),
-            unsound=unsound_members(topology, self.credentials),
+            unsound=unsound_members(topology, self.credentials, self.switch_rules().accepted),
         )
 
     def _refusals(self, current: CurrentSize, scaling: Scaling) -> list[str]:

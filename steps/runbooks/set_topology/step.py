@@ -69,7 +69,7 @@ class SetTopologyOptions(shared.RunOptions):
         "mode, Oracle's operator cannot rejoin failed members.",
     )
     accept: str | None = option_field(
-        shared.findings_option(ACCEPT, [*ACCEPTABLE, DIVERGENCE, *switching.SESSION_LOSSES])
+        shared.findings_option(ACCEPT, [*ACCEPTABLE, DIVERGENCE, *switching.SWITCH_LOSSES])
     )
     timeout_seconds: int = option_field(
         type=click.IntRange(5, 3600),
@@ -166,7 +166,9 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         blockers = [finding.blocker for finding in obstacles]
         needed = [finding.name for finding in obstacles if finding.acceptable]
         if not (primary and DIVERGENCE in accepted):
-            refusals += divergence_refusals(topology, self.credentials, target, primary or "", needed)
+            refusals += divergence_refusals(
+                topology, self.credentials, target, primary or "", needed, accepted=accepted
+            )
         if topology.primary and not refusals and not self._is_blocked(blockers):
             refusals += unready_refusals(unready_members(topology.secondaries, topology.primary, self.credentials))
         losses = [f"accept {name}" for name in needed if name not in TRANSIENT_FINDINGS]
@@ -283,7 +285,7 @@ def _warnings(lifetime: str | None) -> list[str]:
 
 def parse_accepted(accept: str | None) -> list[str]:
     """Parse the `accept` parameter into finding names. Raise BadParameters if one cannot be accepted."""
-    return shared.accepted_findings(accept, [*ACCEPTABLE, DIVERGENCE, *switching.SESSION_LOSSES])
+    return shared.accepted_findings(accept, [*ACCEPTABLE, DIVERGENCE, *switching.SWITCH_LOSSES])
 
 
 def parse_lifetime(lifetime: str) -> int:

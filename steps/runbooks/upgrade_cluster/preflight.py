@@ -20,7 +20,7 @@ from steps.cluster.operations.election import election_weights
 from steps.cluster.operations.restarts.refusals import restart_refusals
 from steps.cluster.operations.restarts.restart import reasons_not_to_restart
 from steps.cluster.operations.restarts.restart_plan import restart_order
-from steps.cluster.operations.switching.rules import SESSION_LOSSES
+from steps.cluster.operations.switching.rules import SWITCH_LOSSES
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import BadParameters, StepError
 from steps.core.parameters.spelling import duration_seconds
@@ -69,7 +69,7 @@ def parse_request(
     target = parse(version)
     if target is None or str(target) != version:
         raise BadParameters(f"version: {version!r} is not a version. Use three numbers, such as 9.7.4.")
-    names = tuple(accepted_findings(accept, [*ACCEPTABLE, *SESSION_LOSSES]))
+    names = tuple(accepted_findings(accept, [*ACCEPTABLE, *SWITCH_LOSSES]))
     return UpgradeRequest(
         version=target,
         backup_max_age=parse_age(backup_max_age),
@@ -139,7 +139,12 @@ def preflight(
     order = restart_order(outdated, snapshot.topology, election_weights(snapshot.topology, credentials))
     routers = tags(snapshot.routers, ROUTER_CONTAINER)
     allow_outage = request.allow_outage or not order
-    reasons = restart_refusals(kube.namespace, snapshot, credentials, order, allow_outage=allow_outage) + reasons
+    reasons = (
+        restart_refusals(
+            kube.namespace, snapshot, credentials, order, allow_outage=allow_outage, accepted=request.accepted
+        )
+        + reasons
+    )
     backup, missing = _backup(cluster, kube.namespace, request, backups, path.current)
     if missing and not request.make_backup and order:
         reasons.append(missing)

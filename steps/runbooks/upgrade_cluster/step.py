@@ -79,7 +79,7 @@ make_option = option(
     default=False,
     help="Create a backup first if none is recent enough. Without this option, such an upgrade is refused.",
 )
-accept_option = shared.findings_option(ACCEPT, [*ACCEPTABLE, *switching.SESSION_LOSSES])
+accept_option = shared.findings_option(ACCEPT, [*ACCEPTABLE, *switching.SWITCH_LOSSES])
 measure_option = option(
     "--measure",
     type=click.BOOL,

@@ -105,7 +105,13 @@ def to_single(
 
 
 def divergence_refusals(
-    topology: Topology, credentials: Credentials, mode: Mode, preferred: str, needed: Sequence[str]
+    topology: Topology,
+    credentials: Credentials,
+    mode: Mode,
+    preferred: str,
+    needed: Sequence[str],
+    *,
+    accepted: Sequence[str],
 ) -> list[str]:
     """Return a refusal if the switch would make an unsound member a primary.
 
@@ -113,7 +119,7 @@ def divergence_refusals(
         preferred: Pod that the user named as the primary, or an empty string.
         needed: The other acceptances that the switch needs.
     """
-    unsound = unsound_members(topology, credentials)
+    unsound = unsound_members(topology, credentials, accepted)
     if mode is Mode.MULTI:
         advice = "Multi-primary mode makes every member a primary, so run check-cluster and repair it first"
         return [f"{pod} {why}. {advice}" for pod, why in unsound.items()]

@@ -38,7 +38,7 @@ spec:
         description: Duration of multi-primary mode, such as 30m or 1h30m. The cluster then switches back, even if the run was stopped. If empty, the mode lasts until you run set-topology with mode=single-primary. In multi-primary mode, Oracle's operator cannot rejoin failed members.
         value: ''
       - name: accept
-        description: 'Findings to ignore, separated by commas: tables-without-key, cascading-foreign-keys, serializable-sessions, open-transactions, divergence, running-ddl, long-rollback. Each finding explains its consequence.'
+        description: 'Findings to ignore, separated by commas: tables-without-key, cascading-foreign-keys, serializable-sessions, open-transactions, divergence, running-ddl, long-rollback, uncompared. Each finding explains its consequence.'
         value: ''
       - name: timeout-seconds
         description: Timeout for the switch in seconds. The Routers then get the same time to accept writes in the new mode.

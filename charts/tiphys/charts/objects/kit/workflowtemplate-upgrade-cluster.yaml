@@ -39,7 +39,7 @@ spec:
           - "false"
         value: "false"
       - name: accept
-        description: 'Findings to ignore, separated by commas: series, downgrade, operator, removed-setting, account, plugin, function, definition, running-ddl, long-rollback. Each finding explains its consequence.'
+        description: 'Findings to ignore, separated by commas: series, downgrade, operator, removed-setting, account, plugin, function, definition, running-ddl, long-rollback, uncompared. Each finding explains its consequence.'
         value: ''
       - name: measure
         description: Run test clients that write through the Router during the upgrade, to measure write downtime and detect lost writes.
