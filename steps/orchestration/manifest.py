@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import arguments_of, instance_labels, is_over, nodes_of
-from steps.cluster.model.labels import TRIGGER_LABEL as TRIGGER_LABEL
+from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.core.parameters import spelling
 
 CLUSTER_LABEL, TEMPLATE_LABEL = "tiphys.dev/cluster", "tiphys.dev/template"

@@ -7,8 +7,6 @@ import re
 from steps.backups.binlogs.statements.statement import parse
 from steps.clients.mysql.tokens import Name
 
-__all__ = ["Name", "classify", "damaged_tables", "holds_credentials", "without_credentials", "without_hashes"]
-
 REDACTED = "<redacted>"
 
 _CREDENTIALS = re.compile(

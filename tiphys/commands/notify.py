@@ -27,8 +27,8 @@ def test(cluster: Cluster, timeout: float) -> None:
     prints one line per destination, and exits with 1 if one of them failed.
     """
     from steps.clients.kube.workflows import instance_labels, is_over, outputs_of, phase_of
+    from steps.cluster.model.labels import TRIGGER_LABEL
     from steps.core.polling import poll
-    from steps.orchestration.manifest import TRIGGER_LABEL
     from steps.orchestration.notify.run import TEST_TEMPLATE, Run
     from tiphys.argo.arguments import workflow
     from tiphys.errors import ToolError

@@ -23,9 +23,9 @@ from hera.workflows.models import (
 )
 
 from steps.clients.kube.failures import NOTIFY
+from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.cluster.model.policy.auto_repair import AUTO_REPAIR
 from steps.core import template_version
-from steps.orchestration.manifest import TRIGGER_LABEL
 from steps.orchestration.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, TEST_TEMPLATE
 from steps.orchestration.notify.step import STATUS_VARIABLE, notify
 from workflows.building.containers import container

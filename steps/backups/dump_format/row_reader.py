@@ -14,8 +14,6 @@ from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.result_set import PLAIN, Block, read_blocks
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, quoted
 
-__all__ = ["SESSION_SQL", "Block", "TableSource", "read_rows", "set_up_session"]
-
 SESSION_SQL = (
     "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+00:00', net_write_timeout = 1800,"
     f" {NO_CLIENT_LIMITS}, character_set_results = 'utf8mb4', sql_quote_show_create = ON,"

@@ -11,7 +11,8 @@ from threading import Condition
 from steps.backups.dump_format.json_types import json_columns
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.layout import Chunk
-from steps.backups.dump_format.row_reader import Block, TableSource, read_rows
+from steps.backups.dump_format.result_set import Block
+from steps.backups.dump_format.row_reader import TableSource, read_rows
 from steps.backups.dumping.json_screen import JsonScreen
 from steps.backups.dumping.split_table import can_split, is_counted, split_table
 from steps.backups.dumping.table_versions import TableLocks, Versions, table_changed

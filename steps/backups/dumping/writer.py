@@ -18,8 +18,8 @@ import zstandard
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.layout import SUFFIX, Chunk, ChunkIndex
 from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
+from steps.backups.dump_format.result_set import Block
 from steps.backups.dump_format.row_hash import RowHash
-from steps.backups.dump_format.row_reader import Block
 from steps.backups.encryption import Cipher
 from steps.clients.s3.bucket import Bucket, ObjectExists, Upload
 from steps.clients.s3.inventory import delete_objects

@@ -13,11 +13,11 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from steps.clients.kube.workflows import OVER, is_pending, nodes_of, suspended_nodes
+from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.cluster.model.policy.auto_repair import AUTO_REPAIR
 from steps.core.errors import FoundCritical
 from steps.core.runbook import is_endless
 from steps.core.timestamps import format_time
-from steps.orchestration.manifest import TRIGGER_LABEL
 from steps.orchestration.notify.message import RECOVERY, Message
 from steps.orchestration.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, TEST_TEMPLATE, Run, valid_name
 from steps.orchestration.notify.settings import Settings

@@ -14,8 +14,8 @@ from steps.clients.kube.failures import NOTIFY, Failure, failures_of
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import CRON_LABEL, FAILED, is_over, nodes_of, outputs_of, phase_of, template_of
+from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.core.parameters.spelling import normalize
-from steps.orchestration.manifest import TRIGGER_LABEL
 
 TEST_TEMPLATE, INCIDENT_TEMPLATE = "notify-test", "incident-report"
 INCIDENT_TRIGGERS = ("alertmanager", "watch", "check")

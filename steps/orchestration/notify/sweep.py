@@ -16,9 +16,9 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY
 from steps.clients.kube.metadata import Meta
 from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.core.errors import StepError
 from steps.core.log import log
-from steps.orchestration.manifest import TRIGGER_LABEL
 from steps.orchestration.notify import delivery, senders
 from steps.orchestration.notify import state as stored
 from steps.orchestration.notify.network import applied

@@ -17,8 +17,8 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import CRON_LABEL
 from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.core.timestamps import format_time, parse_time, require_time
-from steps.orchestration.manifest import TRIGGER_LABEL
 from steps.orchestration.schedules.start import SCHEDULED_FOR, SCHEDULED_TIME, scheduled_day
 
 _EVENT_TIME = re.compile(r"-(\d{8})-(\d{4})\b")

@@ -11,7 +11,7 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, INSTANCE_LABEL, phase_of
 from steps.cluster.model.client import Kube
-from steps.cluster.model.labels import BACKUPS_LABEL, SCRATCH_LABEL
+from steps.cluster.model.labels import BACKUPS_LABEL, SCRATCH_LABEL, TRIGGER_LABEL
 from steps.cluster.model.policy.declared import CONFIG_MAP, read_declarations
 from steps.cluster.model.policy.mirror import MIRROR
 from steps.cluster.model.policy.own_keys import allows_pruning
@@ -24,7 +24,7 @@ from steps.core.submission import submit
 from steps.core.substitution import substitution_problem
 from steps.core.timestamps import parse_time
 from steps.orchestration.child_runs import create_once
-from steps.orchestration.manifest import TRIGGER_LABEL, run_manifest
+from steps.orchestration.manifest import run_manifest
 
 BACKUP, VERIFY, PRUNE, GAME_DAY = "backup", "verify-backup", "prune-backups", "game-day"
 ARCHIVE, COMPARE = "archive-binlogs", "compare-members"

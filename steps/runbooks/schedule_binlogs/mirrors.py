@@ -9,10 +9,11 @@ from steps.backups.mirror.status import MirrorStatus, read_statuses
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.finding import OK, health
 from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.cluster.model.policy.declared import read_declarations
 from steps.cluster.model.policy.mirror import MIRROR
 from steps.core.errors import StepError
-from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL
+from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL
 from steps.orchestration.schedules.mirrors import absent_cluster, with_mirror
 from steps.runbooks.schedule_binlogs.runs import ClusterRuns, live_runs
 

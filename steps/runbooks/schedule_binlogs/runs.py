@@ -15,6 +15,7 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import NOT_COMPLETED, OVER, arguments_of, instance_labels, template_of
 from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.cluster.model.policy.mirror import MIRROR
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import CREATE, role_of
@@ -23,7 +24,7 @@ from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.registry import find_step
 from steps.core.submission import submit
-from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL
+from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL
 from steps.orchestration.schedules.start import ARCHIVE, BACKUP, GUARD, create_run, new_workflow
 
 REASON_LABEL = "tiphys.dev/binlog-backup"

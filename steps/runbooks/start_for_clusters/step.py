@@ -26,7 +26,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
-from steps.cluster.model.labels import BACKUPS_LABEL, GAME_DAY_LABEL
+from steps.cluster.model.labels import BACKUPS_LABEL, GAME_DAY_LABEL, TRIGGER_LABEL
 from steps.cluster.model.policy.backup_schedule import backup_limit, schedule_of
 from steps.cluster.model.resource import Cluster
 from steps.core.advice import offer
@@ -34,7 +34,7 @@ from steps.core.declare import option, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
-from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL
+from steps.orchestration.manifest import CLUSTER_LABEL, TEMPLATE_LABEL
 from steps.orchestration.schedules.mirrors import mirror_verification, select_mirrors
 from steps.orchestration.schedules.occasions import local_day, run_for_occasion
 from steps.orchestration.schedules.start import (

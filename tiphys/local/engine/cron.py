@@ -14,6 +14,7 @@ from typing import Any
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from steps.clients.kube.api import Object
+from steps.cluster.model.policy.backup_schedule import DESCRIPTORS
 from steps.core.timestamps import format_time, require_time
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists, Conflict, NotFound
@@ -25,7 +26,7 @@ from tiphys.local.engine.substitute import UnresolvedError, substitute
 from tiphys.local.engine.supported import check
 from tiphys.local.engine.tokens import ExpressionError
 from tiphys.local.engine.when import should_execute
-from tiphys.local.process.cron_schedule import DESCRIPTORS, InvalidSchedule, parse_schedule
+from tiphys.local.process.cron_schedule import InvalidSchedule, parse_schedule
 
 log = logging.getLogger(__name__)
 

@@ -12,8 +12,6 @@ from zoneinfo import ZoneInfo
 
 from cronsim import CronSim, CronSimError
 
-from steps.cluster.model.policy.backup_schedule import DESCRIPTORS as DESCRIPTORS
-
 LOOK_AHEAD = timedelta(days=5 * 366)
 """How far to search for a schedule's next or previous run.
 

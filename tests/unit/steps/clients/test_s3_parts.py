@@ -14,7 +14,7 @@ import zstandard
 from botocore.exceptions import ClientError
 
 from steps.backups.dump_format.layout import Chunk
-from steps.backups.dump_format.row_reader import Block
+from steps.backups.dump_format.result_set import Block
 from steps.backups.dumping.writer import CONNECTIONS, BackupWriter
 from steps.backups.encryption import Cipher, Key, Keyring
 from steps.clients.s3.bucket import Bucket, Upload
