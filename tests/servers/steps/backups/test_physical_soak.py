@@ -57,7 +57,7 @@ STAGES = pytest.mark.parametrize("stage", [Stage.FILE_COPY, Stage.PAGE_COPY, Sta
 KILLED_STEP = """
 import os, sys, pytest
 from tests.help.backups import physical as physical_help
-from steps.s3.bucket import Bucket
+from steps.clients.s3.bucket import Bucket
 physical_help.at_stage(pytest.MonkeyPatch(), int(sys.argv[1]), lambda: os.kill(os.getpid(), 9))
 physical_help.take(Bucket.from_environment(), sys.argv[2], "killed")
 """

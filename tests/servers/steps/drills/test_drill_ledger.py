@@ -228,7 +228,7 @@ def test_crashed_client_records_its_exception(server: Server) -> None:
     assert "TypeError" in broken.stop()[0].died
 
 
-def test_table_is_cleared_kept_and_dropped(connection: Any) -> None:
+def test_table_is_cleared_and_kept(connection: Any) -> None:
     ledger_table.prepare(connection, "one")
     cursor = connection.cursor()
     cursor.executemany("INSERT INTO tiphys.ledger VALUES ('one', 0, %s)", [(n,) for n in range(6000)])

@@ -223,7 +223,7 @@ def test_restart_remembers_a_divergence_that_is_no_longer_visible(kube, group, m
         raise Reached(event.pod)
 
     diverge(group, 1)
-    monkeypatch.setattr(restart.RollingRestart, "_restart_server", hide_divergence)
+    monkeypatch.setattr(restart._RollingRestart, "_restart_server", hide_divergence)
     with pytest.raises(Reached, match="demo-2"), hold_lock(kube, "demo", "run-1", "rolling-restart"):
         restart.restart(kube, "demo", ROOT, RestartOptions(), workflow="run-1", on_progress=stop)
 
