@@ -25,5 +25,5 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([compare_members]),
     ) as template:
-        container(compare_members)
+        container(compare_members, s3=True, s3_needed=False, optional_reports=True, backup_key=True)
     return template

@@ -35,7 +35,15 @@ def build() -> WorkflowTemplate:
         parameters=workflow_parameters([incident_report]),
     ) as template:
         with_artifact_folder(
-            container(incident_report, timeout="10m", size=READING, s3=True, s3_needed=False, optional_reports=True)
+            container(
+                incident_report,
+                timeout="10m",
+                size=READING,
+                s3=True,
+                s3_needed=False,
+                optional_reports=True,
+                backup_key=True,
+            )
         )
         start = container(start_auto_repair, timeout="2m")
         start.service_account_name = "tiphys-alerts"

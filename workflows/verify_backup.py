@@ -11,7 +11,7 @@ from steps.backups.scratch.records import ORDER
 from steps.runbooks.verify_backup.checks import verify_checks
 from steps.runbooks.verify_backup.objects import verify_objects
 from steps.runbooks.verify_backup.replay import verify_replay
-from steps.runbooks.verify_backup.report import verify_late_report, verify_report
+from steps.runbooks.verify_backup.report import JSON, RECORDS, verify_late_report, verify_report
 from steps.runbooks.verify_backup.restore import verify_restore
 from steps.runbooks.verify_backup.step import verify_prepare
 from workflows.building.containers import REPORT_FOLDER, artifact_name, container, verbatim
@@ -52,8 +52,8 @@ def build() -> WorkflowTemplate:
         restore = container(verify_restore, s3=True, backup_key=True, size=MOVING)
         checks = container(verify_checks, s3=True, backup_key=True, size=MOVING)
         replay = container(verify_replay, s3=True, backup_key=True, size=MOVING)
-        report = container(verify_report, timeout="10m", s3=True)
-        late_report = container(verify_late_report, timeout="10m", s3=True)
+        report = container(verify_report, timeout="10m", s3=True, reads=RECORDS)
+        late_report = container(verify_late_report, timeout="10m", s3=True, reads=[*RECORDS, JSON])
         for each in (report, late_report):
             assert isinstance(each.env, list)
             each.env.append(EnvVar(name="TIPHYS_ARTIFACT_FOLDER", value=verbatim(REPORT_FOLDER)))

@@ -9,6 +9,7 @@ resources:
   - calendar.yaml
   - drills.yaml
   - dropped-events.yaml
+  - encryption.yaml
   - eventbus.yaml
   - incidents.yaml
   - notify-state.yaml

@@ -178,6 +178,11 @@ rules:
     resources: ["configmaps"]
     resourceNames: ["tiphys-clusters"]
     verbs: ["get"]
+  # The record that the installation uses a backup key.
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-encryption"]
+    verbs: ["patch"]
 ---
 # rebuild-member locks the InnoDBCluster, reads its root password, and deletes one member's volume claim and pod.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -230,6 +235,11 @@ rules:
     resources: ["configmaps"]
     resourceNames: ["tiphys-clusters", "tiphys-settings"]
     verbs: ["get"]
+  # The record that the installation uses a backup key.
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-encryption"]
+    verbs: ["patch"]
 ---
 # A standby's follower needs this in addition to the role tiphys-binlogs. It reports in an annotation of the cluster,
 # and annotates a server's pod to make the operator rejoin it.
@@ -477,6 +487,11 @@ rules:
   - apiGroups: [""]
     resources: ["configmaps"]
     resourceNames: ["tiphys-drills"]
+    verbs: ["patch"]
+  # The record that the installation uses a backup key.
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-encryption"]
     verbs: ["patch"]
 ---
 # The schedules list the clusters that have opted in, and start runs of the Tiphys templates.

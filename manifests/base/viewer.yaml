@@ -21,5 +21,5 @@ rules:
   # Other ConfigMaps can belong to applications, or hold the content of rejected requests.
   - apiGroups: [""]
     resources: ["configmaps"]
-    resourceNames: ["tiphys-clusters", "tiphys-settings"]
+    resourceNames: ["tiphys-clusters", "tiphys-encryption", "tiphys-settings"]
     verbs: ["get"]

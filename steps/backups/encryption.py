@@ -26,17 +26,16 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from steps.backups.documents import dumps, loads
+from steps.backups.key_policy import ACCEPTED_VARIABLE, KEY_VARIABLE, SECRET, require_no_key_needed
 from steps.core.advice import manual
 from steps.core.errors import BadParameters, Refused, StepError
 
 SCHEME = "AES-256-GCM"
-SECRET = "tiphys-backup-key"
-VARIABLES = {"TIPHYS_BACKUP_KEY": "key", "TIPHYS_BACKUP_KEYS_PREVIOUS": "previous"}
+VARIABLES = {KEY_VARIABLE: "key", "TIPHYS_BACKUP_KEYS_PREVIOUS": "previous"}
 """Maps each environment variable to the Secret key that provides its value."""
 PASSED_VARIABLE = "TIPHYS_BACKUP_KEY_PASSED"
 """Set for each step that receives `VARIABLES`. Only then does their absence mean that the Secret has no key."""
-SETTING, SETTING_VARIABLE = "require-encryption", "TIPHYS_REQUIRE_ENCRYPTION"
-_ON, _OFF = ("on", "true"), ("off", "false", "")
+HOW_TO_ACCEPT = "If you trust it, run restore, recover-table or verify-backup with backup=NAME and accept=unencrypted."
 PLAIN = ""
 """Takes the place of the fingerprint for an object that is not encrypted."""
 
@@ -95,12 +94,12 @@ class Key:
 class Keyring:
     """The configured keys. `current` encrypts new backups, and all keys can decrypt.
 
-    With `is_required`, unencrypted data must not be used.
+    Unencrypted data must not be used, unless a person has accepted it for this run (`accepts_plain`).
     """
 
     current: Key
     previous: tuple[Key, ...] = ()
-    is_required: bool = False
+    accepts_plain: bool = False
 
     @classmethod
     def read(cls, environment: Mapping[str, str]) -> Keyring | None:
@@ -108,9 +107,8 @@ class Keyring:
 
         Raises:
             BadParameters: A key is malformed, or there are previous keys but no current key.
-            Refused: Encryption is required, and there is no key. A writer therefore needs no check of its own.
+            Refused: There is no key, but the installation has used or requires one.
         """
-        is_required = requires_encryption(environment.get(SETTING_VARIABLE, ""))
         (current_variable, key), (previous_variable, previous) = VARIABLES.items()
         current, older = environment.get(current_variable, "").strip(), environment.get(previous_variable, "").split()
         if not current:
@@ -119,16 +117,12 @@ class Keyring:
                     f"The Secret {SECRET} has previous keys but no current key, so new backups would not be "
                     f"encrypted. Set `{key}` in the Secret."
                 )
-            if is_required:
-                raise Refused(
-                    f"The setting {SETTING} is on, but the Secret {SECRET} has no key. Set `{key}` in the Secret, or "
-                    "turn the setting off in the ConfigMap tiphys-settings."
-                )
+            require_no_key_needed(environment)
             return None
         return cls(
             Key.parse(current, f"Secret {SECRET}, key {key}"),
             tuple(Key.parse(text, f"Secret {SECRET}, key {previous}") for text in older),
-            is_required,
+            accepts_plain=ACCEPTED_VARIABLE in environment,
         )
 
     def find(self, fingerprint: str) -> Key | None:
@@ -136,29 +130,25 @@ class Keyring:
 
 
 def fingerprints_of(keyring: Keyring | None) -> frozenset[str]:
-    """Return the fingerprints of the data that may be restored, including `PLAIN` unless encryption is required."""
+    """Return the fingerprints of the data that may be restored."""
     if keyring is None:
         return frozenset({PLAIN})
     keys = frozenset(key.fingerprint for key in (keyring.current, *keyring.previous))
-    return keys if keyring.is_required else keys | {PLAIN}
+    return keys | {PLAIN} if keyring.accepts_plain else keys
 
 
-def check_plain_allowed(keyring: Keyring | None, name: str, alternative: str) -> None:
-    """Raise Refused if the unencrypted data `name` must not be used. `alternative` says what to do instead."""
-    if keyring and keyring.is_required:
-        action = f"{alternative}. If you trust this data, you can turn {SETTING} off in the ConfigMap tiphys-settings."
-        reason = f"{name} is not encrypted, and the setting {SETTING} is on."
-        raise Refused(f"{reason} {action}", advice=[manual(action, reason)])
+def check_plain_allowed(keyring: Keyring | None, name: str, action: str) -> None:
+    """Raise Refused if the unencrypted data `name` must not be used. `action` says what to do instead."""
+    if PLAIN not in fingerprints_of(keyring):
+        raise plain_refusal(name, action)
 
 
-def requires_encryption(setting: str) -> bool:
-    """Interpret the value of `SETTING`. An invalid one counts as on."""
-    return setting.strip().lower() not in _OFF
-
-
-def setting_problem(setting: str) -> str:
-    is_valid = setting.strip().lower() in (*_ON, *_OFF)
-    return "" if is_valid else f"the setting {SETTING} has the invalid value {setting!r:.40}, which counts as on"
+def plain_refusal(name: str, action: str) -> Refused:
+    reason = (
+        f"{name} is not encrypted, although this installation uses a backup key. Anyone who can write to the bucket "
+        "could have put it there."
+    )
+    return Refused(f"{reason} {action}", advice=[manual(action, reason)])
 
 
 def fingerprint_in(encryption: object) -> str:
@@ -212,7 +202,7 @@ class Cipher:
         fingerprint = str(encryption.get("key"))
         if keyring is None:
             raise StepError(
-                f"Backup {name} is encrypted, but no key is configured. Set `{VARIABLES['TIPHYS_BACKUP_KEY']}` in "
+                f"Backup {name} is encrypted, but no key is configured. Set `{VARIABLES[KEY_VARIABLE]}` in "
                 f"the Secret {SECRET} to the key with fingerprint {fingerprint}."
             )
         key = keyring.find(fingerprint)

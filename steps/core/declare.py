@@ -38,6 +38,7 @@ import click
 
 from steps.core import advice
 from steps.core.caveats import take_caveats
+from steps.core.digests import require_unchanged
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log, set_step
 from steps.core.optional_reports import discard_unstorable_reports, without_report_command, without_reports
@@ -87,9 +88,12 @@ def parameter(help: str, *, is_global: bool = False, default: Any = dataclasses.
     return dataclasses.field(default=default, metadata={"help": help, "global": is_global})
 
 
-def artifact(help: str, file: str) -> Any:
-    """Declare an output artifact: a `Path` field whose file is named `file` in the outputs folder."""
-    return dataclasses.field(metadata={"help": help, "file": file})
+def artifact(help: str, file: str, *, is_input: bool = False, default: Any = dataclasses.MISSING) -> Any:
+    """Declare an output artifact: a `Path` field whose file is named `file` in the outputs folder.
+
+    Set `is_input` if a later step reads the file, so that it can check the file's digest.
+    """
+    return dataclasses.field(default=default, metadata={"help": help, "file": file, "is_input": is_input})
 
 
 class StepOption(click.Option):
@@ -288,6 +292,7 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
     log("step-started", **{key: value for key, value in values.items() if "password" not in key})
     try:
         with reporting_unchanged(unless=lambda: command.role != "preflight"):
+            _check_input_files(command, values)
             if command.first_check:
                 command.first_check(values)
             _wait_for_rollback(values)
@@ -306,6 +311,12 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
     write_outputs(outputs)
     write_next(entries, outputs)
     log("step-finished", **{"seconds": round(time.monotonic() - started, 3), **printable_outputs(outputs)})
+
+
+def _check_input_files(command: StepCommand, values: dict[str, Any]) -> None:
+    for param in command.params:
+        if isinstance(param, InputOption) and (path := values.get(str(param.name))):
+            require_unchanged(param.file, path.read_bytes())
 
 
 def _conclude(

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from steps.core import advice
+from steps.core.digests import digest_of
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import as_text
@@ -53,6 +54,13 @@ def write_outputs(outputs: Any) -> None:
             target = folder / field.metadata["file"]
             if Path(source).resolve() != target.resolve():
                 shutil.copyfile(source, target)
+            if field.metadata["is_input"]:
+                write_output(digest_output(target.name), digest_of(target.read_bytes()))
+
+
+def digest_output(file: str) -> str:
+    """Return the name of the global output with the digest of an artifact."""
+    return f"{INTERNAL_PREFIX}digest_{file.partition('.')[0]}"
 
 
 def write_output(name: str, value: str) -> None:

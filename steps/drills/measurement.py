@@ -267,7 +267,7 @@ class MeasureOutputs:
     """Outputs of the `drill-measure` and `drain-measure` steps."""
 
     end: str = parameter("How the observation ended: recovered, timeout, aborted or not-landed.")
-    measurement: Path = artifact("Raw measurement data of the drill.", FILE)
+    measurement: Path = artifact("Raw measurement data of the drill.", FILE, is_input=True)
 
 
 def save_outputs(measurement: Measurement) -> MeasureOutputs:

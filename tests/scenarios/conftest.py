@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.help.backups.keys import retire_key
 from tests.help.scenarios.local_platform import local_platform
 from tests.help.scenarios.operator_changes import Changes, recorded
 from tests.help.scenarios.platform_run import UNSYNCED, Platform, older_version
@@ -92,4 +93,4 @@ def backup_key(platform):
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("TIPHYS_BACKUP_KEY", key)
         yield
-    platform.kube.delete("secrets", "tiphys-backup-key")
+    retire_key(platform.kube)

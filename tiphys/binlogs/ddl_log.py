@@ -17,6 +17,7 @@ from steps.backups.encryption import Keyring
 from steps.clients.mysql.binlog.events import CHUNK_BYTES, QUERY, BinlogReader, Transaction
 from steps.clients.mysql.binlog.payload import plain_events
 from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.core.errors import Refused
 from tiphys.binlogs.screening import STATEMENTS
 
 _VERBS = (b"alter", b"create", b"drop", b"rename")
@@ -90,6 +91,8 @@ class DdlLog:
             return Stretch(piece.known, list(self._statements(item)) if self._may_have_ddl(item) else [])
         except DamagedArchive:
             return Stretch(piece.known, [], "a damaged part of the archive may contain DDL")
+        except Refused:
+            return Stretch(piece.known, [], "an unencrypted part of the archive may contain DDL")
 
     def _may_have_ddl(self, item: Fetched) -> bool:
         """Search an archived binlog file for DDL keywords, which is much faster than parsing its events."""

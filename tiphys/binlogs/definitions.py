@@ -10,6 +10,7 @@ tried first, because searching backwards reads all of them.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
 from itertools import pairwise
@@ -26,7 +27,7 @@ from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
-from steps.core.errors import BadParameters, StepError
+from steps.core.errors import BadParameters, Refused, StepError
 from tiphys.binlogs.ddl_log import Ddl, DdlLog, Place
 from tiphys.binlogs.live import LiveServer
 from tiphys.binlogs.member_ddl import MemberDdl
@@ -55,7 +56,7 @@ class Definitions:
     """Looks up the definition that a table had at any point in a cluster's binlogs."""
 
     def __init__(
-        self, log: DdlLog | MemberDdl, keyring: Callable[[], Keyring | None], live: LiveServer | None = None
+        self, log: DdlLog | MemberDdl, keyring: Callable[[str, bool], Keyring | None], live: LiveServer | None = None
     ) -> None:
         self._log, self._keyring, self._live = log, keyring, live
         self._in_backups: dict[tuple[str, Name], _Known | None] = {}
@@ -154,8 +155,9 @@ class Definitions:
         for backup, gtids in reversed(self._backups):
             if place.gtid in gtids:
                 added = self._require_unchanged(name, place, gtids, f"backup {backup.name}")
-                if known := self._in_backup(backup, name):
-                    return _without(known, added)
+                with suppress(Refused):  # The backup is not encrypted, but must be.
+                    if known := self._in_backup(backup, name):
+                        return _without(known, added)
         return None
 
     def _from_live_server(self, name: Name, place: Place) -> _Known | None:
@@ -190,7 +192,7 @@ class Definitions:
     def _in_backup(self, backup: Backup, name: Name) -> _Known | None:
         assert isinstance(self._log, DdlLog)
         if (backup.name, name) not in self._in_backups:
-            keyring = self._keyring() if backup.encryption else None
+            keyring = self._keyring(f"The backup {backup.name}", bool(backup.encryption))
             source = S3Source(self._log.extent.archive.bucket, backup_prefix(backup.name), keyring)
             try:
                 (table,) = read_plan(source, tables=[name]).tables

@@ -22,7 +22,8 @@ from steps.backups.binlogs.archive.piece_file import open_file, open_piece
 from steps.backups.binlogs.archive.prefetch import fetch_pieces
 from steps.backups.binlogs.time_search import TimeSearch
 from steps.backups.catalog.listing import finished_backups
-from steps.backups.encryption import Keyring
+from steps.backups.encryption import Keyring, plain_refusal
+from steps.backups.key_policy import accepted
 from steps.clients.mysql.binlog.scanner import Screen
 from steps.clients.mysql.gtid import Gtid
 from steps.clients.mysql.tokens import Name
@@ -38,7 +39,7 @@ from tiphys.binlogs.summary import Summary, summarize
 from tiphys.binlogs.table_layout import Layout
 from tiphys.binlogs.window import Window
 from tiphys.clients.cluster import Cluster
-from tiphys.clients.keyring import read_keyring
+from tiphys.clients.keyring import read_keyring, uses_key
 from tiphys.errors import ToolError
 
 HOW_TO_ARCHIVE = 'To archive a cluster\'s binlogs, add the label tiphys.dev/binlogs: "on".'
@@ -92,7 +93,7 @@ class ArchiveReader:
         self._shortfalls = [extent.shortfall for extent in extents if extent.shortfall]
         self.damage = [problem for problem in self.damage if problem not in self._shortfalls]
         self._definitions = {
-            extent.archive.history.id: Definitions(DdlLog(extent, self._keyring_for), lambda: self._keyring, live)
+            extent.archive.history.id: Definitions(DdlLog(extent, self._keyring_for), self._keyring_of, live)
             for extent in extents
         }
         self.disorder: list[str] = []
@@ -294,7 +295,19 @@ class ArchiveReader:
         return range(max(first, limits.start), min(furthest + 1, max(last + 1, limits.stop)))
 
     def _keyring_for(self, piece: Piece) -> Keyring | None:
-        return self._keyring if piece.stored.get("encryption") else None
+        return self._keyring_of(f"The binlog {piece.file}", bool(piece.stored.get("encryption")))
+
+    def _keyring_of(self, name: str, is_encrypted: bool) -> Keyring | None:
+        """Return the keys for a binlog or a backup. Raise Refused if it is not encrypted, but must be."""
+        if is_encrypted:
+            return self._keyring
+        if self._refuses_plain:
+            raise plain_refusal(name, "Choose a later period. If you trust it, add --accept unencrypted.")
+        return None
+
+    @cached_property
+    def _refuses_plain(self) -> bool:
+        return not accepted() and uses_key(self._api)
 
     @cached_property
     def _keyring(self) -> Keyring | None:

@@ -199,7 +199,7 @@ class Sources:
 
     def _finder(self, member: Member) -> LayoutFinder:
         if member.pod not in self._finders:
-            self._finders[member.pod] = Definitions(MemberDdl(member), lambda: None).layout
+            self._finders[member.pod] = Definitions(MemberDdl(member), lambda *_: None).layout
         return self._finders[member.pod]
 
 

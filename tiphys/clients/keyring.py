@@ -3,19 +3,12 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Mapping
 from contextlib import suppress
 
-from steps.backups.encryption import (
-    PASSED_VARIABLE,
-    SECRET,
-    SETTING,
-    SETTING_VARIABLE,
-    VARIABLES,
-    Keyring,
-    requires_encryption,
-)
+from steps.backups.encryption import PASSED_VARIABLE, VARIABLES, Keyring
+from steps.backups.key_policy import SECRET, SOURCES, require_no_key_needed, requires_encryption
 from steps.backups.status.keys import UsableKeys, usable_keys
-from steps.clients.s3.settings import CONFIG_MAP
 from steps.core.errors import BadParameters, Refused
 from tiphys.clients.cluster import Cluster
 from tiphys.clients.secret_names import secret_name
@@ -33,8 +26,7 @@ def read_keyring(cluster: Cluster, reason: str, optional: bool = False) -> Keyri
         if keyring := Keyring.read(os.environ):
             return keyring
         name = secret_name(cluster, SECRET)
-        secret = cluster.secret(name)
-        return Keyring.read({variable: secret.get(key, "") for variable, key in VARIABLES.items()})
+        return Keyring.read(_keys_in(cluster.secret(name)))
     except (NotFound, Forbidden) as error:
         if optional and isinstance(error, NotFound):
             return None
@@ -49,24 +41,41 @@ def read_keyring(cluster: Cluster, reason: str, optional: bool = False) -> Keyri
 def keyring_for_upload(cluster: Cluster) -> Keyring | None:
     """Return the keys, or None if there are none and the namespace allows that."""
     keyring = read_keyring(cluster, "the upload must be encrypted", optional=True)
-    if keyring is None and requires_encryption(_encryption_setting(cluster)):
-        raise ToolError(f"the setting {SETTING} is on, but there is no key. Set `key` in the Secret {SECRET}.")
+    if keyring is None:
+        try:
+            require_no_key_needed(_policy(cluster))
+        except Refused as error:
+            raise ToolError(str(error)) from error
     return keyring
 
 
-def _encryption_setting(cluster: Cluster) -> str:
-    with suppress(NotFound):
-        return cluster.config_map(CONFIG_MAP).get(SETTING, "")
-    return ""
+def uses_key(cluster: Cluster) -> bool:
+    """Return whether the installation refuses unencrypted data, as far as the user may read its objects."""
+    environment = os.environ | _policy(cluster)
+    with suppress(NotFound, Forbidden):
+        environment |= _keys_in(cluster.secret(secret_name(cluster, SECRET)))
+    return requires_encryption(environment)
 
 
 def read_usable_keys(cluster: Cluster) -> UsableKeys | None:
     """Return the keys that a restore in the namespace would have, or None if the user cannot read them."""
     try:
-        environment = {PASSED_VARIABLE: "true", SETTING_VARIABLE: _encryption_setting(cluster)}
+        environment = {PASSED_VARIABLE: "true"} | _policy(cluster)
         with suppress(NotFound):
-            secret = cluster.secret(secret_name(cluster, SECRET))
-            environment |= {variable: secret.get(key, "") for variable, key in VARIABLES.items()}
+            environment |= _keys_in(cluster.secret(secret_name(cluster, SECRET)))
     except ToolError:
         return None
     return usable_keys(environment)
+
+
+def _keys_in(secret: Mapping[str, str]) -> dict[str, str]:
+    return {variable: secret.get(key, "") for variable, key in VARIABLES.items()}
+
+
+def _policy(cluster: Cluster) -> dict[str, str]:
+    """Return the variables from which a step learns whether it needs a key."""
+    data = {}
+    for name in {config_map for config_map, _ in SOURCES.values()}:
+        with suppress(NotFound, Forbidden):
+            data[name] = cluster.config_map(name)
+    return {variable: data.get(name, {}).get(key, "") for variable, (name, key) in SOURCES.items()}

@@ -55,7 +55,6 @@ def list_backups(
     from_namespace: str | None = None,
 ) -> None:
     """List all backups, newest first, including unfinished ones."""
-    from steps.backups.catalog.listing import read_catalog
     from steps.backups.catalog.origin import cluster_of
     from tiphys.binlogs.status import span_text, span_values
     from tiphys.clients.location import location_of, open_location
@@ -76,7 +75,7 @@ def list_backups(
 
     location = location_of(cluster, from_bucket, from_namespace)
     with open_location(cluster, location, endpoint) as bucket:
-        catalog = read_catalog(bucket, leftovers=not from_bucket, installation=_installation(cluster))
+        catalog = _catalog(cluster, bucket, leftovers=not from_bucket)
         decisions = _decisions(cluster, bucket, catalog, location)
         finished = [backup for backup in catalog.backups if only in (None, backup.cluster)]
         finished = [backup for backup in finished if from_namespace in (None, backup.namespace)]
@@ -164,7 +163,6 @@ def show_backup(
     can be `latest` if you also pass --cluster.
     """
     from steps.backups.catalog.earlier_clusters import earlier_cluster_advice
-    from steps.backups.catalog.listing import read_catalog
     from steps.backups.dump_format.layout import backup_prefix
     from steps.backups.dump_format.manifest import MANIFEST, Manifest
     from tiphys.binlogs.status import span_text, span_values
@@ -173,7 +171,7 @@ def show_backup(
 
     location = location_of(cluster, from_bucket, from_namespace)
     with open_location(cluster, location, endpoint) as bucket:
-        catalog = read_catalog(bucket, leftovers=not from_bucket, installation=_installation(cluster))
+        catalog = _catalog(cluster, bucket, leftovers=not from_bucket)
         matches = [backup for backup in catalog.backups if backup.name == name]
         if name == "latest":
             if source_cluster is None:
@@ -258,17 +256,27 @@ def _release_group(bucket: Bucket, catalog: Catalog, backup: Backup) -> None:
 
 @contextmanager
 def _open_backup(cluster: Cluster, name: str, endpoint: str | None) -> Iterator[tuple[Bucket, Catalog, Backup]]:
-    from steps.backups.catalog.listing import read_catalog
     from tiphys.clients.location import location_of, open_location
 
     with open_location(cluster, location_of(cluster, None, None), endpoint) as bucket:
-        catalog = read_catalog(bucket, installation=_installation(cluster))
+        catalog = _catalog(cluster, bucket, leftovers=True)
         backup = next((each for each in catalog.backups if each.name == name), None)
         if backup is None:
             raise ToolError(_explain_missing(catalog, name, None, cluster.namespace))
         if backup.namespace != cluster.namespace:
             raise ToolError(f"{name} belongs to another namespace; add -n {backup.namespace}")
         yield bucket, catalog, backup
+
+
+def _catalog(cluster: Cluster, bucket: Bucket, *, leftovers: bool) -> Catalog:
+    """Return the catalog as the installation's steps see it."""
+    from dataclasses import replace
+
+    from steps.backups.catalog.listing import read_catalog
+    from tiphys.clients.keyring import uses_key
+
+    catalog = read_catalog(bucket, leftovers=leftovers, installation=_installation(cluster))
+    return replace(catalog, refuses_plain=uses_key(cluster))
 
 
 def _spans(cluster: Cluster, location: Location, bucket: Bucket, finished: list[Backup]) -> dict[str, Span]:

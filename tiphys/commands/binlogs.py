@@ -73,6 +73,19 @@ def _filter_options(function: Callable[..., Any]) -> Callable[..., Any]:
     return function
 
 
+def _accept_unencrypted(context: click.Context, option: click.Parameter, value: str | None) -> None:
+    from steps.backups.key_policy import accept_unencrypted
+
+    accept_unencrypted(value, "")
+
+
+_accept = click.option(
+    "--accept",
+    type=click.Choice(["unencrypted"]),
+    callback=_accept_unencrypted,
+    expose_value=False,
+    help="Read unencrypted binlogs although the installation has a backup key.",
+)
 _mysql = click.option(
     "--mysql",
     metavar="HOST:PORT",
@@ -96,6 +109,7 @@ def binlogs() -> None:
 @click.option("--gtids", "only_gtids", is_flag=True, help="Print only the GTID set of the matches that can be undone.")
 @_json
 @_mysql
+@_accept
 @location_options
 @endpoint_option
 @cluster_options
@@ -210,6 +224,7 @@ def list_transactions(
 @click.option("--history", metavar="ID", help="Binlog history to read, if the GTID occurs in more than one.")
 @_json
 @_mysql
+@_accept
 @location_options
 @endpoint_option
 @cluster_options
@@ -334,6 +349,7 @@ def show_status(
 @click.option(
     "--to", "folder", type=click.Path(file_okay=False, path_type=Path), required=True, help="New or empty folder."
 )
+@_accept
 @location_options
 @endpoint_option
 @cluster_options

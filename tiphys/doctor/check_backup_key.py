@@ -1,18 +1,17 @@
-"""Checks that the backup key exists if physical backups or the setting `require-encryption` need it."""
+"""Checks that the backup key exists if physical backups need it, or if the installation has used or requires one."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
 
-from steps.backups.encryption import SECRET, SETTING, requires_encryption, setting_problem
+from steps.backups.key_policy import SECRET, SOURCES, requires_encryption
 from steps.clients.kube.api import Object
-from steps.clients.s3.settings import CONFIG_MAP
 from steps.cluster.model.labels import BACKUPS_LABEL
 from steps.core.documents import lookup
 from tiphys.clients.declared import clusters_with_declared
 from tiphys.clients.objects import Kube
-from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
+from tiphys.doctor.findings import ERROR, OK, Finding
 from tiphys.errors import ToolError
 
 _ANNOTATIONS = ("tiphys.dev/backup", "tiphys.dev/weekly-backup")
@@ -27,24 +26,29 @@ def check(kube: Kube) -> Iterator[Finding]:
     wanted = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET}}
     try:
         names = ", ".join(with_physical_backups(clusters_with_declared(kube)))
-        settings = kube.find({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": CONFIG_MAP}})
-        setting = lookup(settings, "data", SETTING) or ""
         users = f"the physical backups of {names}" if names else ""
-        if requires_encryption(setting):
-            users = f"all backups and binlogs ({SETTING})"
+        is_required = requires_encryption({name: _value(kube, *source) for name, source in SOURCES.items()})
+        if is_required:
+            users = "all backups and binlogs"
         secret = kube.find(wanted) if users else None
     except ToolError:
         return
-    if problem := setting_problem(setting):
-        yield Finding(SETTING, WARNING, problem, (f"Set it to on or off in ConfigMap {CONFIG_MAP}.",))
     if secret and (secret.get("data") or {}).get("key"):
         yield Finding("backup key", OK, f"Secret {SECRET} has a key for {users}")
+    elif is_required:
+        action = f"Put the key that the installation has used into `key` in Secret {SECRET}, or create its first one."
+        yield Finding("backup key", ERROR, f"{users} need a key in Secret {SECRET}", (action,))
     elif users:
         command = (
             f"kubectl -n {kube.namespace} create secret generic {SECRET} \\",
             '  --from-literal=key="$(openssl rand -base64 32)"',
         )
         yield Finding("backup key", ERROR, f"{users} need a key in Secret {SECRET}", command)
+
+
+def _value(kube: Kube, config_map: str, key: str) -> str:
+    found = kube.find({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": config_map}})
+    return lookup(found, "data", key) or ""
 
 
 def with_physical_backups(clusters: Sequence[Object]) -> list[str]:

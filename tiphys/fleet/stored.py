@@ -25,6 +25,7 @@ from steps.backups.catalog.listing import FAIL, PASS, VERIFICATIONS, Backup, par
 from steps.backups.catalog.origin import cluster_of
 from steps.backups.catalog.verifications import read_verifications
 from steps.backups.documents import InvalidDump
+from steps.backups.encryption import PLAIN
 from steps.backups.status.keys import UsableKeys, can_roll_forward, with_key_gaps
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.folders import FOLDER
@@ -149,6 +150,8 @@ class StoredCluster:
 
     def _usable(self, names: Sequence[str]) -> Iterator[Backup]:
         backups = (self._with_base(self._with_verification(backup)) for backup in self._own(names))
+        refuses_plain = self._keys is not None and PLAIN not in self._keys
+        backups = (backup for backup in backups if backup.encryption or not refuses_plain)
         return (backup for backup in backups if backup.verdict != FAIL)
 
     def _with_base(self, backup: Backup) -> Backup:

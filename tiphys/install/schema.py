@@ -17,6 +17,7 @@ OPTIONAL_SETTINGS = (
     "s3-prefix",
     "clone-networks",
     "require-encryption",
+    "retired-backup-key",
     "report-retention-days",
     "artifact-secret",
 )

@@ -7,10 +7,15 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
+import click
+
+from steps.backups.sealed_report import SEALED, open_files
 from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
+from steps.core.errors import StepError
 from tiphys.argo.nodes import nodes_of, phase_of
 from tiphys.clients.cluster import Cluster
+from tiphys.clients.keyring import read_keyring
 from tiphys.clients.s3 import reports_bucket
 from tiphys.errors import ToolError
 
@@ -85,7 +90,20 @@ def fetch(cluster: Cluster, workflow: Object, folder: Path, endpoint: str | None
             paths.append(path)
             if artifact.file == PAGE:
                 paths += _fetch_linked_pages(bucket.root(bucket.name), artifact.key, folder)
-    return paths
+    return _with_row_values(cluster, paths) if folder / SEALED in paths else paths
+
+
+def _with_row_values(cluster: Cluster, paths: list[Path]) -> list[Path]:
+    """Replace the encrypted file with its content. Without the key, only print a warning."""
+    sealed = next(path for path in paths if path.name == SEALED)
+    try:
+        with written("--out"):
+            opened = open_files(sealed, read_keyring(cluster, "it is encrypted"))
+    except (StepError, ToolError) as error:
+        click.echo(f"Warning: The report lacks its row values, because {SEALED} cannot be opened: {error}", err=True)
+        return paths
+    sealed.unlink()
+    return sorted({*paths, *opened} - {sealed})
 
 
 def _fetch_linked_pages(bucket: Bucket, page: str, folder: Path) -> list[Path]:

@@ -26,14 +26,15 @@ from hera.workflows.models import (
 )
 from hera.workflows.models import Parameter as ParameterModel
 
-from steps.backups import encryption
+from steps.backups import encryption, key_policy
 from steps.backups.physical.seeding import access
 from steps.clients.kube import installation
 from steps.clients.s3 import settings as s3_settings
 from steps.core import own_pod, template_version
 from steps.core.declare import INPUTS, StepCommand
+from steps.core.digests import digest_variable
 from steps.core.optional_reports import VARIABLE as OPTIONAL_REPORTS
-from steps.core.outputs import OUTPUTS, PLAN, UNCHANGED
+from steps.core.outputs import OUTPUTS, PLAN, UNCHANGED, digest_output
 from steps.core.submission import UI_VARIABLE
 from steps.orchestration.notify.settings import UI_SETTING
 from workflows.building import sizes
@@ -117,6 +118,7 @@ def container(
     program: Sequence[str] = (),
     evictable: bool = False,
     optional_reports: bool = False,
+    reads: Sequence[str] = (),
 ) -> Container:
     """Return a step's container template, with inputs, arguments and outputs taken from the command.
 
@@ -126,13 +128,14 @@ def container(
         timeout: Argo duration such as "30m", or None for no limit.
         s3: Whether to pass the S3 settings and credentials.
         s3_needed: Whether S3 is required. If false, the pod also starts without the Secret.
-        backup_key: Whether to pass the backup encryption key, if one is configured, and `require-encryption`.
+        backup_key: Whether to pass the backup encryption key, if one is configured.
         size: Resource requests and limits.
         image: Image that contains the step.
         program: Command line that starts a custom step. The default is `step NAME`, which runs a built-in step.
         evictable: Whether Karpenter and the cluster autoscaler may evict the pod to remove its node. Set it for a step
             that never ends or that runs every few minutes.
         optional_reports: Whether the step leaves out its artifacts if the bucket cannot store them. This needs `s3`.
+        reads: Artifacts of earlier steps that the step reads from the bucket by itself. It receives their digests.
     """
     name = str(command.name)
     arguments = [f"--{p.name}={{{{inputs.parameters.{p.name}}}}}" for p in command.parameters]
@@ -148,15 +151,18 @@ def container(
             for each in s3_settings.VARIABLES
         ]
         environment.append(_variable(installation.VARIABLE, s3_settings.CONFIG_MAP, installation.SETTING))
+    if s3 or backup_key:
+        environment += [_variable(name, *source) for name, source in key_policy.SOURCES.items()]
     if any(artifact.name == "report-html" for artifact in _output_artifacts(command)):
         environment.append(_variable(UI_VARIABLE, s3_settings.CONFIG_MAP, UI_SETTING))
     if optional_reports:
         environment.append(EnvVar(name=OPTIONAL_REPORTS, value="true"))
     if backup_key:
-        environment += [_variable(name, encryption.SECRET, key) for name, key in encryption.VARIABLES.items()]
+        environment += [_variable(name, key_policy.SECRET, key) for name, key in encryption.VARIABLES.items()]
         environment.append(EnvVar(name=encryption.PASSED_VARIABLE, value="true"))
-        environment.append(_variable(encryption.SETTING_VARIABLE, s3_settings.CONFIG_MAP, encryption.SETTING))
         environment.append(_variable(access.VARIABLE, s3_settings.CONFIG_MAP, access.SETTING))
+    for file in (*command.input_files, *reads):
+        environment.append(EnvVar(name=digest_variable(file), value=verbatim(internal_value(digest_output(file)))))
     retry = None
     if retry_when is not None:
         backoff = Backoff(duration="2s", factor=IntOrString(root="2"))
@@ -196,7 +202,7 @@ def prefix_input() -> Parameter:
 def _variable(name: str, origin: str, key: str, *, needed: bool = False) -> EnvVar:
     """Return an environment variable from a ConfigMap or Secret key. The key is optional unless `needed` is true."""
     optional = None if needed else True
-    if origin == s3_settings.CONFIG_MAP:
+    if origin in (s3_settings.CONFIG_MAP, key_policy.KEY_RECORD):
         selector = ConfigMapKeySelector(name=origin, key=key, optional=optional)
         return EnvVar(name=name, value_from=EnvVarSource(config_map_key_ref=selector))
     secret = SecretKeySelector(name=origin, key=key, optional=optional)
@@ -221,6 +227,11 @@ def _output_fields(command: StepCommand) -> list[dataclasses.Field[object]]:
 def _output_parameters(command: StepCommand) -> list[Parameter]:
     parameters = []
     for field in _output_fields(command):
+        if field.metadata.get("is_input"):
+            name = digest_output(field.metadata["file"])
+            parameters.append(
+                Parameter(name=name, global_name=name, value_from=ValueFrom(path=f"{OUTPUTS}/{name}", default=""))
+            )
         if "file" in field.metadata:
             continue
         name = field.name.replace("_", "-")

@@ -14,6 +14,7 @@ metadata:
     workflows.argoproj.io/title: Compare members
   labels:
     app.kubernetes.io/part-of: tiphys
+    tiphys.dev/artifacts: "true"
     tiphys.dev/public: "true"
 spec:
   activeDeadlineSeconds: 315360000
@@ -126,6 +127,148 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: bucket
+                optional: true
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+          - name: S3_PREFIX
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+                optional: true
+          - name: TIPHYS_INSTALLATION_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: installation-id
+                optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
+          - name: TIPHYS_OPTIONAL_REPORTS
+            value: "true"
+          - name: TIPHYS_BACKUP_KEY
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-backup-key
+                key: key
+                optional: true
+          - name: TIPHYS_BACKUP_KEYS_PREVIOUS
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-backup-key
+                key: previous
+                optional: true
+          - name: TIPHYS_BACKUP_KEY_PASSED
+            value: "true"
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -155,7 +298,21 @@ spec:
           - name: exclude
           - name: rate-limit
           - name: dry-run
+          - name: s3-prefix
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+              default: ''
       outputs:
+        artifacts:
+          - name: report-sealed
+            archive:
+              none: {}
+            optional: true
+            path: /tmp/outputs/report.sealed
+            s3:
+              key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report.sealed'
         parameters:
           - name: verdict
             description: '`equal`, `different` or `incomplete`. Empty in a dry run.'

@@ -307,6 +307,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -321,12 +339,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -464,6 +476,7 @@ spec:
           - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
           - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
@@ -600,6 +613,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -614,12 +645,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -675,6 +700,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -811,6 +837,7 @@ spec:
           - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
           - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
@@ -946,6 +973,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -960,12 +1005,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -1012,6 +1051,7 @@ spec:
           - name: from-bucket
           - name: from-namespace
           - name: backup
+          - name: accept
           - name: like
           - name: servers
           - name: start-with
@@ -1072,6 +1112,7 @@ spec:
           - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
           - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
@@ -1207,6 +1248,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -1221,12 +1280,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -1273,6 +1326,7 @@ spec:
           - name: from-bucket
           - name: from-namespace
           - name: backup
+          - name: accept
           - name: like
           - name: servers
           - name: start-with
@@ -1543,6 +1597,7 @@ spec:
           - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
           - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
@@ -1674,6 +1729,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -1688,12 +1761,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -1749,6 +1816,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -1984,6 +2052,8 @@ spec:
                   value: "false"
                 - name: accept-missing
                   value: "false"
+                - name: accept
+                  value: ''
                 - name: keep-events-disabled
                   value: "true"
                 - name: like
@@ -2024,6 +2094,8 @@ spec:
                   value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{steps.find-backup.outputs.parameters.found}}'
+                - name: accept
+                  value: ''
                 - name: like
                   value: '{{workflow.parameters.like}}'
                 - name: servers
@@ -2065,6 +2137,8 @@ spec:
                   value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{steps.find-backup.outputs.parameters.found}}'
+                - name: accept
+                  value: ''
                 - name: like
                   value: '{{workflow.parameters.like}}'
                 - name: servers
@@ -2165,6 +2239,8 @@ spec:
                   value: "false"
                 - name: accept-missing
                   value: "false"
+                - name: accept
+                  value: ''
                 - name: keep-events-disabled
                   value: "true"
                 - name: like
@@ -2328,6 +2404,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -2342,12 +2436,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:

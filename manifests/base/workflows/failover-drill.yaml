@@ -372,6 +372,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_MUTEXES
             value: cluster-{cluster},change-{cluster}
           - name: TIPHYS_RUNBOOK
@@ -750,6 +768,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_CAN_ASK
@@ -831,6 +867,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/end
+          - name: internal_digest_measurement
+            globalName: internal_digest_measurement
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_measurement
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -898,6 +939,8 @@ spec:
                 name: tiphys-settings
                 key: argo-ui-url
                 optional: true
+          - name: TIPHYS_DIGEST_MEASUREMENT
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_measurement ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_RUNBOOK
@@ -1182,6 +1225,24 @@ spec:
               configMapKeyRef:
                 name: tiphys-settings
                 key: installation-id
+                optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
                 optional: true
           - name: TIPHYS_ARGO_UI_URL
             valueFrom:

@@ -50,6 +50,12 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: accept
+        description: With `unencrypted`, use the named data although the installation has a backup key and that data or the binlogs after it are not encrypted. Anyone who can write to the bucket could have replaced them.
+        enum:
+          - ''
+          - unencrypted
+        value: ''
       - name: definer
         description: Existing account that views and stored programs run as, instead of root.
         value: ''
@@ -117,6 +123,7 @@ spec:
           - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
           - "--parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--definer={{=replace(inputs.parameters['definer'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
@@ -241,6 +248,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -255,12 +280,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -308,6 +327,7 @@ spec:
           - name: invisible-key
           - name: parallel
           - name: dry-run
+          - name: accept
           - name: definer
           - name: can-ask
             value: "false"
@@ -509,6 +529,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
         image: registry.invalid/tiphys/step:0.10.0
         resources:
           limits:
@@ -582,6 +620,8 @@ spec:
                   value: '{{workflow.parameters.parallel}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: definer
                   value: '{{workflow.parameters.definer}}'
                 - name: can-ask
@@ -754,6 +794,8 @@ spec:
                   value: '{{workflow.parameters.parallel}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: definer
                   value: '{{workflow.parameters.definer}}'
                 - name: can-ask
@@ -772,6 +814,7 @@ spec:
           - name: invisible-key
           - name: parallel
           - name: dry-run
+          - name: accept
           - name: definer
           - name: can-ask
       outputs:
@@ -805,6 +848,8 @@ spec:
                   value: '{{inputs.parameters.parallel}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
                 - name: can-ask
@@ -823,6 +868,7 @@ spec:
           - name: invisible-key
           - name: parallel
           - name: dry-run
+          - name: accept
           - name: definer
           - name: can-ask
       outputs:
@@ -854,6 +900,8 @@ spec:
                   value: '{{inputs.parameters.parallel}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
                 - name: can-ask
@@ -884,6 +932,7 @@ spec:
           - name: invisible-key
           - name: parallel
           - name: dry-run
+          - name: accept
           - name: definer
           - name: can-ask
       outputs:
@@ -917,6 +966,8 @@ spec:
                   value: '{{inputs.parameters.parallel}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
                 - name: can-ask
@@ -935,6 +986,7 @@ spec:
           - name: invisible-key
           - name: parallel
           - name: dry-run
+          - name: accept
           - name: definer
           - name: can-ask
       outputs:
@@ -966,6 +1018,8 @@ spec:
                   value: '{{inputs.parameters.parallel}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
                 - name: can-ask
@@ -1073,6 +1127,7 @@ spec:
           - invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}
           - parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}
           - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
           - definer={{=replace(inputs.parameters['definer'], '$', '$' + '$')}}
         command:
           - step
@@ -1126,6 +1181,8 @@ spec:
             value: "4"
           - name: dry-run
             value: "false"
+          - name: accept
+            value: ''
           - name: definer
             value: ''
       outputs:

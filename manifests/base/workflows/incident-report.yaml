@@ -229,6 +229,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_ARGO_UI_URL
             valueFrom:
               configMapKeyRef:
@@ -237,6 +255,26 @@ spec:
                 optional: true
           - name: TIPHYS_OPTIONAL_REPORTS
             value: "true"
+          - name: TIPHYS_BACKUP_KEY
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-backup-key
+                key: key
+                optional: true
+          - name: TIPHYS_BACKUP_KEYS_PREVIOUS
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-backup-key
+                key: previous
+                optional: true
+          - name: TIPHYS_BACKUP_KEY_PASSED
+            value: "true"
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_RUNBOOK
@@ -295,6 +333,13 @@ spec:
             path: /tmp/outputs/report.tar.gz
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report.tar.gz'
+          - name: report-sealed
+            archive:
+              none: {}
+            optional: true
+            path: /tmp/outputs/report.sealed
+            s3:
+              key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report.sealed'
         parameters:
           - name: cause
             description: 'Likely cause: cluster-deleted, never-started, node-lost, node-pressure, disk-full, oom-killed, evicted, pod-deleted, probe-killed, crashed, killed, replication-error, start-failed, shut-down, quorum-lost, expelled, primary-switched, stalled, connections-full, router-full, host-blocked, own-run, unknown, none.'

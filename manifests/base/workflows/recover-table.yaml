@@ -36,6 +36,12 @@ spec:
       - name: skip-gtid
         description: Replay the binlog archive without these transactions (a GTID set).
         value: ''
+      - name: accept
+        description: With `unencrypted`, use the named data although the installation has a backup key and that data or the binlogs after it are not encrypted. Anyone who can write to the bucket could have replaced them.
+        enum:
+          - ''
+          - unencrypted
+        value: ''
       - name: backup
         description: Name of the backup to start from, or `latest` for the newest backup before the recovery target.
         value: latest
@@ -122,6 +128,7 @@ spec:
           - "--skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}"
           - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
           - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
           - "--replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
@@ -248,6 +255,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -262,12 +287,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -304,6 +323,7 @@ spec:
           - name: skip-gtid
           - name: from-bucket
           - name: from-namespace
+          - name: accept
           - name: backup
           - name: replace
           - name: dry-run
@@ -377,6 +397,7 @@ spec:
           - "--skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}"
           - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
           - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}"
           - "--request={{=replace(inputs.parameters['request'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
@@ -502,6 +523,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -516,12 +555,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -567,6 +600,7 @@ spec:
           - name: skip-gtid
           - name: from-bucket
           - name: from-namespace
+          - name: accept
           - name: replace
           - name: request
           - name: can-ask
@@ -758,6 +792,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -772,12 +824,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -993,6 +1039,8 @@ spec:
                   value: '{{workflow.parameters.from-bucket}}'
                 - name: from-namespace
                   value: '{{workflow.parameters.from-namespace}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: backup
                   value: '{{workflow.parameters.backup}}'
                 - name: replace
@@ -1020,6 +1068,8 @@ spec:
                   value: '{{workflow.parameters.from-bucket}}'
                 - name: from-namespace
                   value: '{{workflow.parameters.from-namespace}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: replace
                   value: '{{workflow.parameters.replace}}'
                 - name: request
@@ -1122,6 +1172,7 @@ spec:
           - until-gtid={{=replace(inputs.parameters['until-gtid'], '$', '$' + '$')}}
           - before-gtid={{=replace(inputs.parameters['before-gtid'], '$', '$' + '$')}}
           - skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
           - backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}
           - replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}
           - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
@@ -1176,6 +1227,8 @@ spec:
           - name: before-gtid
             value: ''
           - name: skip-gtid
+            value: ''
+          - name: accept
             value: ''
           - name: backup
             value: latest

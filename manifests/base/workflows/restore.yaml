@@ -70,6 +70,12 @@ spec:
       - name: parallel
         description: Number of connections that load rows.
         value: "4"
+      - name: accept
+        description: With `unencrypted`, use the named data although the installation has a backup key and that data or the binlogs after it are not encrypted. Anyone who can write to the bucket could have replaced them.
+        enum:
+          - ''
+          - unencrypted
+        value: ''
       - name: keep-events-disabled
         description: Restore scheduled events in the disabled state, so that none of them deletes or changes the restored rows.
         enum:
@@ -254,6 +260,7 @@ spec:
           - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
           - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
@@ -390,6 +397,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -404,12 +429,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -465,6 +484,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -601,6 +621,7 @@ spec:
           - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
           - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
@@ -736,6 +757,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -750,12 +789,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -802,6 +835,7 @@ spec:
           - name: from-bucket
           - name: from-namespace
           - name: backup
+          - name: accept
           - name: like
           - name: servers
           - name: start-with
@@ -862,6 +896,7 @@ spec:
           - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
           - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
@@ -997,6 +1032,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -1011,12 +1064,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -1063,6 +1110,7 @@ spec:
           - name: from-bucket
           - name: from-namespace
           - name: backup
+          - name: accept
           - name: like
           - name: servers
           - name: start-with
@@ -1333,6 +1381,7 @@ spec:
           - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
           - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
@@ -1464,6 +1513,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -1478,12 +1545,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -1539,6 +1600,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -1798,6 +1860,8 @@ spec:
                   value: '{{workflow.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{workflow.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
                 - name: like
@@ -2001,6 +2065,8 @@ spec:
                   value: '{{workflow.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{workflow.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
                 - name: like
@@ -2043,6 +2109,8 @@ spec:
                   value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{steps.find-backup.outputs.parameters.found}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: like
                   value: '{{workflow.parameters.like}}'
                 - name: servers
@@ -2084,6 +2152,8 @@ spec:
                   value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{steps.find-backup.outputs.parameters.found}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: like
                   value: '{{workflow.parameters.like}}'
                 - name: servers
@@ -2184,6 +2254,8 @@ spec:
                   value: '{{workflow.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{workflow.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
                 - name: like
@@ -2261,6 +2333,8 @@ spec:
                   value: '{{workflow.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{workflow.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
                 - name: like
@@ -2319,6 +2393,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -2370,6 +2445,8 @@ spec:
                   value: '{{inputs.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{inputs.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
@@ -2410,6 +2487,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -2461,6 +2539,8 @@ spec:
                   value: '{{inputs.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{inputs.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
@@ -2519,6 +2599,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -2570,6 +2651,8 @@ spec:
                   value: '{{inputs.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{inputs.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
@@ -2610,6 +2693,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -2661,6 +2745,8 @@ spec:
                   value: '{{inputs.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{inputs.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
@@ -2798,6 +2884,7 @@ spec:
           - invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}
           - accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}
           - parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
           - keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}
           - until={{=replace(inputs.parameters['until'], '$', '$' + '$')}}
           - until-gtid={{=replace(inputs.parameters['until-gtid'], '$', '$' + '$')}}
@@ -2882,6 +2969,8 @@ spec:
             value: "false"
           - name: parallel
             value: "4"
+          - name: accept
+            value: ''
           - name: keep-events-disabled
             value: "false"
           - name: until

@@ -70,6 +70,12 @@ spec:
       - name: rate-limit
         description: Read at most this many MB of rows per second on the live cluster, for compare=source. 0 means no limit.
         value: "0"
+      - name: accept
+        description: With `unencrypted`, use the named data although the installation has a backup key and that data or the binlogs after it are not encrypted. Anyone who can write to the bucket could have replaced them.
+        enum:
+          - ''
+          - unencrypted
+        value: ''
       - name: from-bucket
         description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read.
         value: ''
@@ -217,6 +223,7 @@ spec:
           - "--compare={{=replace(inputs.parameters['compare'], '$', '$' + '$')}}"
           - "--compare-server={{=replace(inputs.parameters['compare-server'], '$', '$' + '$')}}"
           - "--rate-limit={{=replace(inputs.parameters['rate-limit'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -339,6 +346,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -353,12 +378,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -402,6 +421,7 @@ spec:
           - name: compare
           - name: compare-server
           - name: rate-limit
+          - name: accept
           - name: s3-prefix
             valueFrom:
               configMapKeyRef:
@@ -435,6 +455,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/full
+          - name: internal_digest_order
+            globalName: internal_digest_order
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_order
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -583,6 +608,26 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: verify-backup
         image: registry.invalid/tiphys/step:0.10.0
@@ -629,6 +674,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/sound
+          - name: internal_digest_objects
+            globalName: internal_digest_objects
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_objects
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -678,6 +728,8 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: verify-backup
         image: registry.invalid/tiphys/step:0.10.0
@@ -719,6 +771,11 @@ spec:
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/scratch.json'
         parameters:
+          - name: internal_digest_scratch
+            globalName: internal_digest_scratch
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_scratch
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -868,6 +925,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -882,18 +957,14 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: verify-backup
         image: registry.invalid/tiphys/step:0.10.0
@@ -945,6 +1016,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/replay
+          - name: internal_digest_restoration
+            globalName: internal_digest_restoration
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_restoration
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -1094,6 +1170,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -1108,18 +1202,14 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: verify-backup
         image: registry.invalid/tiphys/step:0.10.0
@@ -1160,7 +1250,19 @@ spec:
             path: /tmp/outputs/checks.json
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/checks.json'
+          - name: report-sealed
+            archive:
+              none: {}
+            optional: true
+            path: /tmp/outputs/report.sealed
+            s3:
+              key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report.sealed'
         parameters:
+          - name: internal_digest_checks
+            globalName: internal_digest_checks
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_checks
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -1310,6 +1412,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -1324,18 +1444,14 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: verify-backup
         image: registry.invalid/tiphys/step:0.10.0
@@ -1377,6 +1493,11 @@ spec:
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/replay.json'
         parameters:
+          - name: internal_digest_replay
+            globalName: internal_digest_replay
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_replay
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -1525,12 +1646,42 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_ARGO_UI_URL
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: argo-ui-url
                 optional: true
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_OBJECTS
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_objects ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_SCRATCH
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_scratch ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_RESTORATION
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_restoration ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_CHECKS
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_checks ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_REPLAY
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_replay ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_RUNBOOK
@@ -1609,6 +1760,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: internal_digest_report
+            globalName: internal_digest_report
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_report
           - name: comparison
             description: 'Result of compare=source: equal, different, partial, not-run or not-requested.'
             globalName: comparison
@@ -1777,12 +1933,44 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_ARGO_UI_URL
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: argo-ui-url
                 optional: true
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_OBJECTS
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_objects ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_SCRATCH
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_scratch ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_RESTORATION
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_restoration ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_CHECKS
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_checks ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_REPLAY
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_replay ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_REPORT
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_report ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
         image: registry.invalid/tiphys/step:0.10.0
@@ -1859,6 +2047,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: internal_digest_report
+            globalName: internal_digest_report
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_report
           - name: comparison
             description: 'Result of compare=source: equal, different, partial, not-run or not-requested.'
             globalName: comparison
@@ -2049,6 +2242,8 @@ spec:
                   value: '{{workflow.parameters.compare-server}}'
                 - name: rate-limit
                   value: '{{workflow.parameters.rate-limit}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
             template: verify-prepare
         - - name: verify-objects
             arguments:
@@ -2173,6 +2368,7 @@ spec:
           - compare={{=replace(inputs.parameters['compare'], '$', '$' + '$')}}
           - compare-server={{=replace(inputs.parameters['compare-server'], '$', '$' + '$')}}
           - rate-limit={{=replace(inputs.parameters['rate-limit'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
           - from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}
           - from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}
         command:
@@ -2240,6 +2436,8 @@ spec:
             value: ''
           - name: rate-limit
             value: "0"
+          - name: accept
+            value: ''
           - name: from-bucket
             value: ''
           - name: from-namespace

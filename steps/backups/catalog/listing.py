@@ -5,6 +5,7 @@ Manifests are read concurrently. Only the start of each ``tiphys.json`` is read,
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -40,6 +41,8 @@ from steps.backups.dump_format.manifest import (
     is_physical_manifest,
 )
 from steps.backups.dump_format.source import S3Source
+from steps.backups.encryption import HOW_TO_ACCEPT, plain_refusal
+from steps.backups.key_policy import requires_encryption
 from steps.clients.kube.installation import installation_id
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.folders import FOLDER
@@ -109,7 +112,8 @@ def read_catalog(bucket: Bucket, *, leftovers: bool = True, installation: str | 
                     catalog.unfinished.extend(replace(backup, unprefixed=True) for backup in unfinished)
     catalog.backups.sort(key=lambda item: (item.begin, item.name), reverse=True)
     catalog.unfinished.sort(key=lambda item: item.newest, reverse=True)
-    return replace(catalog, backups=_mark_foreign(with_base_problems(bucket, catalog.backups), installation))
+    marked = _mark_foreign(with_base_problems(bucket, catalog.backups), installation)
+    return replace(catalog, backups=marked, refuses_plain=requires_encryption(os.environ))
 
 
 def _mark_foreign(backups: list[Backup], installation: str) -> list[Backup]:
@@ -345,11 +349,17 @@ def _choose_latest(bucket: Bucket, cluster: str, namespace: str, *, physical: bo
         candidates = from_first_intact(bucket, candidates)
 
     chosen = candidates[0]
+    if skipped := [each.name for each in _refused(catalog, cluster, namespace) if each.begin > chosen.begin]:
+        log("warning-given", message=f"`latest` skips the newer backup {skipped[0]}, because it is not encrypted.")
     owners_are_known = chosen.owner and catalog.installation
     if owners_are_known and chosen.owner != catalog.installation:
         # This is expected after a reinstallation, but it could also be an unrelated cluster with the same name.
         log("warning-given", message=f"`latest` is a backup of installation {chosen.owner}, as this one has none.")
     return chosen.name
+
+
+def _refused(catalog: Catalog, cluster: str, namespace: str) -> list[Backup]:
+    return [backup for backup in catalog.of(cluster, namespace) if catalog.is_refused(backup)]
 
 
 def _why_no_latest(bucket: Bucket, catalog: Catalog, cluster: str, namespace: str) -> StepError:
@@ -358,6 +368,8 @@ def _why_no_latest(bucket: Bucket, catalog: Catalog, cluster: str, namespace: st
         # The cluster has only physical backups, and the caller needs a dump.
         return NotADump(skipped[0].name)
     backups = catalog.of(cluster, namespace)
+    if refused := _refused(catalog, cluster, namespace):
+        return plain_refusal(f"The backup {refused[0].name}", HOW_TO_ACCEPT)
     if without_base := [item for item in backups if item.base and item.base_problem]:
         return StepError(f"`latest` has no backup to choose. {without_base[0].describe_base_problem()}.")
     if diverged := [item.name for item in backups if item.diverged]:

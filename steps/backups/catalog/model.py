@@ -157,6 +157,7 @@ class Catalog:
         unreadable: Error by backup name for each tiphys.json that is damaged, archived, access-denied or too new.
         installation: ID of our installation, or an empty string if it is unknown.
         incomplete: Names of the backups that a health check has found to lack files.
+        refuses_plain: Whether the installation uses a key, so that an unencrypted backup does not count as a good one.
     """
 
     at: datetime
@@ -165,6 +166,10 @@ class Catalog:
     unreadable: dict[str, str] = field(default_factory=dict)
     installation: str = ""
     incomplete: frozenset[str] = frozenset()
+    refuses_plain: bool = False
+
+    def is_refused(self, backup: Backup) -> bool:
+        return self.refuses_plain and not backup.encryption
 
     def of(self, cluster: str, namespace: str) -> list[Backup]:
         """Return the finished backups of one cluster, newest snapshot first."""
@@ -175,9 +180,9 @@ class Catalog:
 
         Partial backups (made with `include`) are returned only if the cluster has no full backup. Physical backups are
         returned only if `physical` is true. Backups of other installations are returned only if ours has none.
-        Backups of diverged members, and differentials whose base has a problem, are never returned.
+        Refused backups, backups of diverged members, and differentials whose base has a problem, are never returned.
         """
         backups = [backup for backup in self.of(cluster, namespace) if not (backup.foreign or backup.diverged)]
         backups = [backup for backup in backups if physical or not backup.physical]
-        backups = [backup for backup in backups if not backup.base_problem]
+        backups = [backup for backup in backups if not (backup.base_problem or self.is_refused(backup))]
         return [backup for backup in backups if not backup.include] or backups

@@ -125,6 +125,7 @@ class Candidate:
         earlier_cluster: A number that the unreleased backups of one earlier cluster share, or 0 for other backups.
         successors: For a released backup, the newer good backups, which can end its need for binlogs.
         covered_by: Those of the successors that have all its tables, and so can displace it.
+        is_refused: Whether it is unencrypted although the installation uses a key.
     """
 
     name: str
@@ -143,6 +144,7 @@ class Candidate:
     earlier_cluster: int = 0
     successors: frozenset[str] = frozenset()
     covered_by: frozenset[str] = frozenset()
+    is_refused: bool = False
 
 
 @dataclass(frozen=True)
@@ -172,8 +174,17 @@ def decide(candidates: Sequence[Candidate], rules: RetentionRules, now: datetime
     Backups are grouped by kind (dump or physical) and by the schemas and tables they cover. The rules apply to each
     group separately, so that a partial backup never displaces a full one, and a physical backup never displaces a dump.
     Backups of diverged members are grouped by member, because each may have the only copy of some rows.
+    A refused backup is subject to the rules, but displaces no encrypted one.
     """
-    ordered = _newest_first(candidates)
+    decisions = _decide_groups(_newest_first(candidates), rules, now)
+    trusted = _newest_first(each for each in candidates if not each.is_refused)
+    if len(trusted) == len(candidates):
+        return decisions
+    kept = {each.name: each for each in _decide_groups(trusted, rules, now) if each.keep}
+    return [each if each.keep and not each.is_only_requested else kept.get(each.name, each) for each in decisions]
+
+
+def _decide_groups(ordered: Sequence[Candidate], rules: RetentionRules, now: datetime) -> list[Decision]:
     by_selection: dict[tuple[bool, str | None, str], list[Candidate]] = {}
     for candidate in ordered:
         member = candidate.pod if candidate.diverged else None

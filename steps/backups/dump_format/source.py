@@ -15,6 +15,7 @@ from steps.backups.documents import loads
 from steps.backups.dump_format.manifest import MANIFEST, check_name
 from steps.backups.encryption import (
     HEADER_BYTES,
+    HOW_TO_ACCEPT,
     Cipher,
     DecryptionError,
     Keyring,
@@ -25,7 +26,6 @@ from steps.backups.encryption import (
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.download import ObjectStream
 from steps.core.errors import StepError
-from steps.core.log import log
 
 
 class Stream(Protocol):
@@ -136,12 +136,6 @@ class _DecryptingSource:
         keyring, document = self._keyring or Keyring.read(os.environ), loads(MANIFEST, content)
         check_name(document, self._named_prefix)
         if not document.get("encryption"):
-            if keyring:
-                log(
-                    "encryption-missing",
-                    place=self.place,
-                    meaning="this dump is not encrypted, so the configured key is not used",
-                )
             return content, None
         cipher = Cipher.of(document, keyring)
         return cipher.open_manifest(content), cipher
@@ -203,7 +197,7 @@ class S3Source(_DecryptingSource):
         return S3Source(self.bucket, posixpath.join(parent, backup, ""), self._keyring)
 
     def _check_plain_allowed(self) -> None:
-        check_plain_allowed(self._keyring or Keyring.read(os.environ), self.place, "Use an encrypted backup")
+        check_plain_allowed(self._keyring or Keyring.read(os.environ), self.place, HOW_TO_ACCEPT)
 
     def _open(self, name: str, start: int = 0) -> Stream:
         return ObjectStream(self.bucket, self.prefix + name, start)

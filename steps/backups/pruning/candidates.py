@@ -36,6 +36,7 @@ def candidates_of(catalog: Catalog, backups: Sequence[Backup], leases: Mapping[s
             request=str(backup.keep or ""),
             earlier_cluster=earlier.get(backup.name, 0),
             successors=frozenset(each.name for each in newer.get(backup.name, ())),
+            is_refused=catalog.is_refused(backup),
             covered_by=frozenset(each.name for each in newer.get(backup.name, ()) if covers(each, backup)),
         )
         for backup in backups

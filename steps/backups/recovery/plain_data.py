@@ -1,4 +1,4 @@
-"""A plan's warnings about unencrypted data in a namespace that has a backup key."""
+"""A plan's warnings about the unencrypted data that a person has accepted."""
 
 import os
 

@@ -91,7 +91,9 @@ REMOVE_SECONDS = 240.0
 
 @dataclass(frozen=True)
 class VerifyScratchOutputs:
-    scratch: Path = artifact("The times at which the scratch cluster was requested and became ready.", SCRATCH)
+    scratch: Path = artifact(
+        "The times at which the scratch cluster was requested and became ready.", SCRATCH, is_input=True
+    )
 
 
 @step("verify-scratch")

@@ -42,7 +42,9 @@ class RunDump:
 
     @property
     def source(self) -> Source:
-        return S3Source(self.bucket, self.prefix)
+        keyring = Keyring.read(os.environ)
+        # The parameter `accept` covers the named backup, but not this dump.
+        return S3Source(self.bucket, self.prefix, replace(keyring, accepts_plain=False) if keyring else None)
 
     @property
     def _name(self) -> str:

@@ -8,6 +8,7 @@ from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import Backup
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.dump_format.source import Source
+from steps.backups.key_policy import accepted
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding.choice import open_backup
 from steps.backups.physical.seeding.requirements import added_settings, required_settings, version_problems
@@ -114,7 +115,7 @@ def load_part(scratch: Target, source: Source, plan: RestorePlan, backup: str, r
 def run_restore_step(order: VerificationRequest, namespace: str) -> int:
     """Run the `restore` step with the options that a user would pass, and return the number of rows."""
     options = [f"--namespace={namespace}", f"--cluster={order.scratch}", f"--backup={order.backup}"]
-    options.append(f"--parallel={order.parallel}")
+    options += [f"--parallel={order.parallel}", f"--accept={accepted()}"]
     options += [f"--{name}={value}" for name, value in order.location.parameters.items()]
     if order.keyless:
         # Add an invisible primary key to tables that have no key, or Group Replication would reject their rows.

@@ -58,6 +58,7 @@ class VerificationRequest:
         rate_limit: MB of rows per second to read on that server, or 0 for no limit.
         cluster_spec: The InnoDBCluster stored in the backup, as JSON. Empty if there is none.
         base_bytes: Size of the base, if the backup is a differential.
+        accept: The value of the parameter `accept`.
     """
 
     run: str
@@ -96,6 +97,7 @@ class VerificationRequest:
     from_bucket: str = ""
     from_namespace: str = ""
     base_bytes: int = 0
+    accept: str = ""
 
     @property
     def location(self) -> Location:

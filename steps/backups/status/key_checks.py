@@ -3,11 +3,13 @@
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import closing
+from dataclasses import replace
 
 from steps.backups.binlogs.archive.incomplete import lenient_archives_of
 from steps.backups.binlogs.archive.key_periods import KeyPeriod, key_periods
 from steps.backups.catalog.listing import Backup, Catalog
-from steps.backups.encryption import PLAIN, SECRET, SETTING, SETTING_VARIABLE, Keyring, setting_problem
+from steps.backups.encryption import PLAIN, Keyring
+from steps.backups.key_policy import SECRET
 from steps.backups.status.backups import backup_status
 from steps.backups.status.keys import UsableKeys, needed_keys, usable_keys, why_unusable
 from steps.clients.s3.bucket import Bucket
@@ -22,19 +24,21 @@ _CHECK = "backup-key"
 
 def check_keys(cluster: Cluster, catalog: Catalog | str) -> Iterator[Finding]:
     """Check the step's keys against the bucket. A step that does not receive the keys has no findings."""
-    if problem := setting_problem(os.environ.get(SETTING_VARIABLE, "")):
-        yield Finding(SETTING, WARNING, problem, "unencrypted data is refused", "set it to on or off")
     try:
         Keyring.read(os.environ)
     except StepError as error:
-        yield Finding(_CHECK, CRITICAL, str(error), "backups and restores fail", f"correct the Secret {SECRET}")
+        yield Finding(
+            _CHECK, CRITICAL, str(error), "backups, archiving and restores fail", f"correct the Secret {SECRET}"
+        )
         return
     keys = usable_keys(os.environ)
     if keys is None or isinstance(catalog, str):
         return
     backups = [backup for backup in catalog.of(cluster.name, cluster.namespace) if not backup.foreign]
     periods, damage = _read_periods(cluster) if backups else ([], [])
-    findings = judge_keys(backups, backup_status(cluster, catalog).name, periods, keys)
+    # If no backup is encrypted, judge the newest unencrypted one, so that the finding names the cause.
+    latest = backup_status(cluster, catalog).name or backup_status(cluster, replace(catalog, refuses_plain=False)).name
+    findings = judge_keys(backups, latest, periods, keys)
     yield from (each for each in findings if each.severity != OK or not damage)
     if damage and keys != {PLAIN}:
         seen = f"the binlogs could not be checked: {damage[0]}"
@@ -74,10 +78,6 @@ def _judge_latest(cluster: str, name: str, needed: set[str], keys: UsableKeys) -
         return [Finding(_CHECK, CRITICAL, seen, means, advice=[*_add_keys(missing), back_up])]
     if keys == {PLAIN}:
         return []
-    if PLAIN in needed:
-        seen = f"there is a backup key, but {name} or binlogs after it are not encrypted"
-        means = "anyone with access to the bucket can read or replace them"
-        return [Finding(_CHECK, WARNING, seen, means, advice=[back_up])]
     return [Finding(_CHECK, OK, f"the Secret has the keys for {name} and any binlogs after it")]
 
 

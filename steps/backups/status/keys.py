@@ -12,12 +12,13 @@ from steps.backups.binlogs.archive.key_periods import KeyPeriod, key_periods
 from steps.backups.binlogs.archive.layout import Extent
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of, span_of
 from steps.backups.catalog.listing import Backup
-from steps.backups.encryption import PASSED_VARIABLE, PLAIN, SECRET, SETTING, Keyring, fingerprint_in, fingerprints_of
+from steps.backups.encryption import PASSED_VARIABLE, PLAIN, Keyring, fingerprint_in, fingerprints_of
+from steps.backups.key_policy import SECRET
 from steps.backups.status.stored_pieces import with_gaps
 from steps.core.errors import BadParameters, Refused
 
 UsableKeys = frozenset[str]
-"""The fingerprints of the objects that can be restored. It includes `PLAIN` unless encryption is required."""
+"""The fingerprints of the objects that can be restored. It includes `PLAIN` only if the installation uses no key."""
 
 
 @dataclass(frozen=True)
@@ -38,7 +39,7 @@ def usable_keys(environment: Mapping[str, str]) -> UsableKeys | None:
 
 def why_unusable(key: str) -> str:
     if key == PLAIN:
-        return f"unencrypted data, which the setting {SETTING} or an invalid key rules out"
+        return "unencrypted data, which is refused without accept=unencrypted"
     return f"the key {key}, which the Secret {SECRET} lacks"
 
 

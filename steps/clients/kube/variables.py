@@ -2,7 +2,7 @@
 
 import base64
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import cache
 
 from steps.clients.kube.api import KubeApi, Object, open_connection
@@ -16,10 +16,11 @@ _RESOURCES = {"secretKeyRef": "secrets", "configMapKeyRef": "configmaps"}
 class VariableSources:
     """An object that is missing or unreadable counts as unchanged, because it may be in the middle of a replacement."""
 
-    def __init__(self, pod: OwnPod, warn: Callable[[str], None]) -> None:
+    def __init__(self, pod: OwnPod, warn: Callable[[str], None], ignored: Collection[str] = ()) -> None:
         self._kube = KubeApi(open_connection(), pod.namespace)
         self._pod = pod
         self._warn = warn
+        self._ignored = ignored
         self._container: Object = {}
         self._values: dict[str, str] = {}
         self._secrets: dict[str, Object | None] = {}
@@ -49,7 +50,7 @@ class VariableSources:
     def _variables(self) -> list[Object]:
         if not self._container and (pod := self._find("pods", self._pod.name)):
             self._container = next(each for each in pod["spec"]["containers"] if each["name"] == "main")
-        return self._container.get("env") or []
+        return [each for each in self._container.get("env") or [] if each["name"] not in self._ignored]
 
     def _content(self, secret: str) -> Object | None:
         return (self._find("secrets", secret) or {}).get("data")

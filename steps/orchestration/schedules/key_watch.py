@@ -9,10 +9,12 @@ import os
 import sys
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache
 from typing import TypeVar
 
 from steps.backups import encryption
+from steps.backups.key_policy import USED_VARIABLE
 from steps.clients.kube.variables import VariableSources
 from steps.clients.s3 import settings
 from steps.clients.s3.retry import is_key_rejected
@@ -38,7 +40,7 @@ class KeyWatch:
 
     def __init__(self) -> None:
         pod = own_pod()
-        self._sources = VariableSources(pod, _warn_once) if pod else None
+        self._sources = VariableSources(pod, _warn_once, ignored=[USED_VARIABLE]) if pod else None
         self._terminated = stop_on_sigterm()
         self._variables: dict[str, str] = {}
         self._changed: list[str] = []
@@ -78,7 +80,7 @@ class KeyWatch:
             log("step-restarted", changed=self._changed)
             removed = {name for name, value in self._variables.items() if not value}
             environment = {name: value for name, value in (os.environ | self._variables).items() if name not in removed}
-            os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environment)
+            os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environment | _used_key())
 
     def _watch(self) -> None:
         for _ in poll(math.inf, _CHECK_SECONDS):
@@ -89,6 +91,14 @@ class KeyWatch:
             self._variables = _without_invalid(self._sources.changed_variables())
             # A step that has begun to stop must restart, even if the change was undone.
             self._changed = [*self._variables, *self._sources.changed_secrets()] or self._changed
+
+
+def _used_key() -> dict[str, str]:
+    """Return the record of this process's key, because its pod can be older than the record in Kubernetes."""
+    with suppress(StepError):
+        if keyring := encryption.Keyring.read(os.environ):
+            return {USED_VARIABLE: keyring.current.fingerprint}
+    return {}
 
 
 def _without_invalid(changes: dict[str, str]) -> dict[str, str]:

@@ -19,7 +19,8 @@ from steps.backups.binlogs.archive.layout import Archive, piece_number
 from steps.backups.binlogs.archive.piece_file import PIECE_BYTES, PieceWriter
 from steps.backups.binlogs.lineage import HistoryForked
 from steps.backups.binlogs.members import MemberLog, choose_member
-from steps.backups.encryption import SECRET, Keyring
+from steps.backups.encryption import Keyring
+from steps.backups.key_policy import SECRET
 from steps.clients.mysql.binlog.events import CHUNK_BYTES, HEADER, ROTATE, CorruptBinlog, Event, Transaction
 from steps.clients.mysql.binlog.scanner import Batch, Screen
 from steps.clients.mysql.binlog.stream import BinlogStream, SourceLost, SourceSilent, follow

@@ -14,6 +14,7 @@ import click
 from steps.backups.binlogs.lineage import HistoryForked
 from steps.backups.binlogs.members import MemberLog, read_logs
 from steps.backups.encryption import Keyring
+from steps.backups.key_record import record_key, require_key_if_used
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.s3.bucket import Bucket
@@ -79,6 +80,7 @@ def _archive_until_stopped(
     if not may_be_on(kube, watch.resource, BINLOGS_LABEL):
         command = kubectl(f"label -n {namespace} innodbcluster {cluster} {BINLOGS_LABEL}=on")
         raise Refused.because([f"{cluster} has not opted in to a binlog archive; run `{command}`"])
+    record_key(kube, keyring)
     transactions, problem = 0, ""
     with closing(Bucket.from_environment(connections=16)) as bucket, bundling(bucket, namespace, cluster):
         while not watch.reason_to_end():
@@ -182,6 +184,7 @@ def _archive(kube: Kube, bucket: Bucket, watch: _ClusterWatch, keyring: Keyring 
         restores = [restore.backup for restore in read_restores(connection) if restore.gtids != "not-new"]
     restored = restores[0].rstrip("/").rpartition("/")[2] if restores else ""
     history = history_of(watch.resource, member.group, administrator.user)
+    require_key_if_used(bucket, keyring, kube.namespace, watch.resource.name)
     archive = open_history(bucket, history, logs, restored, administrator)
     root = _RootWatch(kube, watch, administrator)
     monitor: Monitor = Monitor(lambda: root.addresses(monitor.is_steady), account, member.group)

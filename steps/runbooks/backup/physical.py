@@ -20,7 +20,8 @@ from steps.backups.dump_format.manifest import PHYSICAL, Manifest
 from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.dumping.dump import check_objects
 from steps.backups.dumping.writer import BackupWriter
-from steps.backups.encryption import SECRET, Cipher, Keyring
+from steps.backups.encryption import Cipher, Keyring
+from steps.backups.key_policy import SECRET
 from steps.backups.physical import donor_session
 from steps.backups.physical.base import BaseWriter
 from steps.backups.physical.delta import DeltaCodec

@@ -12,6 +12,7 @@ from steps.backups.catalog.keep import keep_backup
 from steps.backups.dump_format.manifest import PHYSICAL, Manifest
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.encryption import Keyring
+from steps.backups.key_record import record_key, require_key_if_used
 from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.physical.monitor import DonorNeeded
 from steps.backups.restoring.unfinished import refuse_unfinished_restore
@@ -87,6 +88,7 @@ def backup(options: BackupOptions) -> BackupOutputs:
     if options.method == PHYSICAL:
         require_key(keyring, namespace)
     kube = client.connect(namespace)
+    record_key(kube, keyring)
     resource = kube.cluster(cluster)
     credentials = root_credentials(kube, resource)
     cluster_spec = SourceSpec.of(with_declared(kube, resource)).to_json()
@@ -99,6 +101,7 @@ def backup(options: BackupOptions) -> BackupOutputs:
         warn_of_redo(resource, topology, credentials)
     bucket = Bucket.from_environment(connections=options.parallel + 4)
     try:
+        require_key_if_used(bucket, keyring, namespace, cluster)
         if options.method == "operator":
             manifest, seconds = operator_backup.back_up_by_operator(
                 kube,

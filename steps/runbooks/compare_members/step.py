@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import json
+import os
 import time
 import zlib
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from functools import partial
+from pathlib import Path
 
 import click
 
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
+from steps.backups.sealed_report import SEALED, SEALED_HELP, how_to_open, must_seal, seal_files
 from steps.backups.status.divergence import diverged_findings
 from steps.clients.mysql.connection import Credentials, query
 from steps.clients.mysql.name_pattern import PATTERNS, NamePattern, quote_if_needed, split_patterns, suggestion
@@ -22,9 +25,10 @@ from steps.cluster.state.divergence import MemberComparison
 from steps.cluster.state.topology import DIFFERENT_ROWS, DifferentRows, Member, read_topology
 from steps.cluster.state.waiting import read_cluster
 from steps.core.advice import check_cluster, offer
-from steps.core.declare import TargetOptions, option_field, parameter, step
+from steps.core.declare import TargetOptions, artifact, option_field, parameter, step
 from steps.core.errors import BadParameters, FoundCritical, FoundWarning, Refused
 from steps.core.log import log, progress
+from steps.core.outputs import outputs_folder
 from steps.core.parameters import OBJECT_NAME
 from steps.core.rate_limit import RateLimiter
 from steps.core.text import DRY_RUN, counted
@@ -43,6 +47,7 @@ class CompareMembersOutputs:
     differences: str = parameter("The tables and keys that differ, one difference in each line.", is_global=True)
     plan: str = parameter("The members and tables to read.", is_global=True)
     summary: str = parameter("The plan or the result.", is_global=True, default="")
+    sealed: Path | None = artifact(SEALED_HELP, SEALED, default=None)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -114,6 +119,8 @@ def compare_members(options: CompareMembersOptions) -> CompareMembersOutputs:
     summary = state.summary(cluster, sorted(member.pod for member in members), members[0].pod, namespace)
     log("comparison-finished", verdict=state.verdict, tables=state.tables, rows=state.rows, summary=summary)
     outputs = CompareMembersOutputs(state.verdict, ",".join(state.minority), "\n".join(state.lines), plan, summary)
+    if state.lines and must_seal():
+        outputs = _with_sealed_differences(outputs, namespace)
     if state.verdict != EQUAL:
         findings = diverged_findings(
             kube, read_cluster(kube, cluster, credentials), credentials, {}, MemberComparison()
@@ -122,6 +129,15 @@ def compare_members(options: CompareMembersOptions) -> CompareMembersOutputs:
         advice = advice or [check_cluster(cluster, "Find out why the comparison is incomplete.")]
         raise (FoundCritical if state.different else FoundWarning)(summary, outputs, advice)
     return outputs
+
+
+def _with_sealed_differences(outputs: CompareMembersOutputs, namespace: str) -> CompareMembersOutputs:
+    """Move the differences into the encrypted report, because they have the keys of rows."""
+    if not os.environ.get("S3_BUCKET"):
+        return replace(outputs, differences="The keys of the rows were left out, because there is no bucket.")
+    listing = outputs_folder() / "report-differences.txt"
+    listing.write_text(outputs.differences + "\n", encoding="utf-8")
+    return replace(outputs, differences=how_to_open(namespace), sealed=seal_files([listing]))
 
 
 def _record(earlier: DifferentRows, state: State, members: list[Member], selection: str) -> str | None:

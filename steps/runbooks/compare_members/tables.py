@@ -169,8 +169,8 @@ class Batch:
         others = [member for member in members if member.pod not in agreeing]
         self.state.differing = sorted({*self.state.differing, *(member.id for member in others)})
         self.state.disputed |= not (self._has_majority(groups) or all(member.pod in missing for member in others))
-        if line := self.state.add(what, groups):
-            log("difference-found", difference=line)
+        if self.state.add(what, groups):
+            log("difference-found", table=".".join(self.state.table))
 
 
 def narrow(views: Views, table: TableSource, keys: KeyRange, sums: Mapping[str, Checksum]) -> list[Difference]:

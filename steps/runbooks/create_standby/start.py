@@ -169,7 +169,7 @@ class _Search:
             )
             raise Refused.because([f"{reason}: back up that cluster, without include and exclude"])
         if not backup.encryption:
-            check_plain_allowed(Keyring.read(os.environ), backup.name, "Use an encrypted backup")
+            check_plain_allowed(Keyring.read(os.environ), backup.name, "Use an encrypted backup.")
         return Start(self._new_role(history, gtids_of(backup), backup.data_time), backup.name)
 
     def _new_role(self, history: str, base: GtidSet, time: datetime) -> Role:

@@ -13,6 +13,7 @@ from functools import cached_property
 import click
 
 from steps.backups.encryption import Keyring
+from steps.backups.key_policy import accept_option, accept_unencrypted
 from steps.backups.loading.rows import Target
 from steps.backups.loading.state import is_swapped
 from steps.backups.loading.write_set_history import short_history
@@ -65,6 +66,7 @@ class ImportOptions(shared.RunOptions):
     )
     parallel: int = option_field(type=click.IntRange(1, 16), default=4, help="Number of connections that load rows.")
     dry_run: bool = option_field(shared.dry_run)
+    accept: str | None = option_field(accept_option)
     definer: str | None = option_field(
         type=_ACCOUNT, default=None, help="Existing account that views and stored programs run as, instead of root."
     )
@@ -85,6 +87,7 @@ class _SqlImport(Change[ImportOptions, ImportOutputs, None]):
         super().__init__(options)
         self.started = time.monotonic()
         self.bucket = Bucket.from_environment()
+        accept_unencrypted(options.accept, options.file)
         self.stored = StoredFile(self.bucket, options.file, Keyring.read(os.environ))
         self.request = Request(
             schema=options.schema or "",

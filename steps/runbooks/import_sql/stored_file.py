@@ -72,7 +72,8 @@ class StoredFile:
         self._header = json.loads(head.removeprefix(MAGIC)) if head.startswith(MAGIC) else {}
         self._cipher = Cipher.of(self._header, keyring) if self._header.get("encryption") else None
         if self._cipher is None:
-            check_plain_allowed(keyring, bucket.url(key), "Upload the file with tiphys import")
+            action = "Upload the file with tiphys import. If you trust this one, set accept=unencrypted."
+            check_plain_allowed(keyring, bucket.url(key), action)
 
     @property
     def is_upload(self) -> bool:

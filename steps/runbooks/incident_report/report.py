@@ -107,6 +107,14 @@ def document(
     }
 
 
+def without_logs(report: dict[str, Any]) -> dict[str, Any]:
+    """Return the report data without the parts that quote logs, statements or errors, which can have row values."""
+    public = report | {part: [] for part in ("evidence", "crash_dumps", "timeline", "sessions")}
+    for part in ("members", "members_at_first"):
+        public[part] = [member | {"errors": []} for member in report[part]]
+    return public
+
+
 def _expired(evidence: Evidence, cause: Cause) -> Iterator[Gap]:
     """Yield a `Gap` (missing evidence) for Events and logs that Kubernetes discarded before they were collected."""
     if evidence.at - evidence.since > timedelta(minutes=65):
@@ -153,7 +161,7 @@ def _members(evidence: Evidence) -> list[dict[str, Any]]:
     return rows
 
 
-def render(report: dict[str, Any], advised: Sequence[Advice] = ()) -> str:
+def render(report: dict[str, Any], advised: Sequence[Advice] = (), sealed_note: str = "") -> str:
     """Render the HTML page from the report data that `document` returns."""
     is_quiet = report["cause"] in (Kind.NONE, Kind.OWN_RUN, Kind.PRIMARY_SWITCHED)
     tone = WARNING if report["health"] == OK and not is_quiet else report["health"]
@@ -191,6 +199,7 @@ def render(report: dict[str, Any], advised: Sequence[Advice] = ()) -> str:
         "dump_lines": MOST_DUMP_LINES,
         "marks": MARKS,
         "sharing": SHARING,
+        "sealed_note": sealed_note,
     }
     return page.render(Path(__file__).with_name("report.html.j2"), context)
 

@@ -9,9 +9,11 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 import click
 
+from steps.backups.sealed_report import SEALED, SEALED_HELP, how_to_open, must_seal, seal_files
 from steps.cluster.health.finding import CRITICAL, OK, Finding, unknown
 from steps.cluster.health.stalls import findings, routers
 from steps.cluster.health.stalls.screen import screen
@@ -58,7 +60,8 @@ class IncidentReportOutputs:
     report: str = parameter("Path of the HTML report in the bucket.", is_global=True)
     html: Path = artifact("HTML report.", HTML)
     json: Path = artifact("JSON report.", JSON)
-    archive: Path = artifact("Logs and objects for a support case.", ARCHIVE)
+    archive: Path | None = artifact("Logs and objects for a support case.", ARCHIVE)
+    sealed: Path | None = artifact(SEALED_HELP, SEALED)
     auto_repair: str = parameter("`requested` if the cluster asks for automatic repairs.", is_global=True, default="")
 
 
@@ -124,9 +127,13 @@ def incident_report(options: IncidentReportOptions) -> IncidentReportOutputs:
     for gap in document["not_collected"]:
         log("evidence-missing", **gap)
     folder = outputs_folder()
-    (folder / JSON).write_text(json.dumps(document, indent=1) + "\n")
-    (folder / HTML).write_text(report.render(document, entries[:1]), encoding="utf-8", errors="replace")
-    report.write_archive(folder / ARCHIVE, evidence, redactor, [folder / HTML, folder / JSON])
+    pages = _write_pages(document, entries[:1])
+    archive = folder / ARCHIVE
+    report.write_archive(archive, evidence, redactor, pages)
+    sealed = None
+    if must_seal():
+        sealed = seal_files([*pages, archive])
+        _write_pages(report.without_logs(document), entries[:1], how_to_open(options.namespace))
     return IncidentReportOutputs(
         cause=document["cause"],
         summary=document["summary"],
@@ -136,9 +143,17 @@ def incident_report(options: IncidentReportOptions) -> IncidentReportOutputs:
         report=f"{os.environ.get('TIPHYS_ARTIFACT_FOLDER') or folder}/{HTML}",
         html=folder / HTML,
         json=folder / JSON,
-        archive=folder / ARCHIVE,
+        archive=archive if archive.exists() else None,
+        sealed=sealed,
         auto_repair="requested" if _wants_repair(kube, cluster) else "",
     )
+
+
+def _write_pages(document: dict[str, Any], advised: Sequence[advice.Advice], sealed_note: str = "") -> list[Path]:
+    html, data = outputs_folder() / HTML, outputs_folder() / JSON
+    html.write_text(report.render(document, advised, sealed_note), encoding="utf-8", errors="replace")
+    data.write_text(json.dumps(document, indent=1) + "\n")
+    return [html, data]
 
 
 def _wants_repair(kube: client.Kube, cluster: str) -> bool:

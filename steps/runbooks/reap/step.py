@@ -5,12 +5,15 @@ Leftovers occur because Argo's Terminate skips exit handlers, and because pods c
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
+from steps.backups.encryption import Keyring
+from steps.backups.key_record import record_key
 from steps.backups.scratch import cluster as scratch_cluster
 from steps.clients.kube import cordon
 from steps.clients.kube.api import Object
@@ -98,6 +101,8 @@ def reap(namespace: str) -> ReapOutputs:
         log("earlier-run-found", run=earlier)
         errors.raise_first()
         return ReapOutputs(reaped=0, undelivered=len(kube.all("configmaps", dead_letters.LABEL)))
+    with suppress(StepError):  # `check-cluster` reports a missing or invalid key.
+        record_key(kube, Keyring.read(os.environ))
     with sweeping(kube) as share_runs:
         return _clean_up(kube, share_runs, errors)
 

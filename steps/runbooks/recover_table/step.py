@@ -24,6 +24,7 @@ from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.source import S3Source
+from steps.backups.key_policy import accept_option, accept_unencrypted
 from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
 from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
@@ -87,6 +88,8 @@ replace_option = option(
 
 @dataclass(frozen=True, kw_only=True)
 class _Target(LocationOptions, RecoveryOptions, RunOptions):
+    accept: str | None = option_field(accept_option)
+
     def target(self) -> RecoveryTarget:
         if (target := parse_target(self.until, self.until_gtid, self.before_gtid, self.skip_gtid)) is None:
             raise BadParameters(
@@ -148,6 +151,7 @@ class RecoverTableOutputs:
 def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutputs:
     """Check that the tables can be recovered, and show the plan. A dry run ends after this step."""
     target = options.target()
+    accept_unencrypted(options.accept, options.backup)
     if not (patterns := split_patterns(options.tables)):
         raise BadParameters("`tables` is empty. Specify the tables to recover, such as shop.orders.")
     kube = client.connect(options.namespace)
@@ -210,6 +214,7 @@ def recover_table(options: RecoverTableOptions) -> RecoverTableOutputs:
     cluster, workflow = options.cluster, options.workflow
     target = options.target()
     planned = Request.decode(options.request)
+    accept_unencrypted(options.accept, planned.backup)
     kube = client.connect(options.namespace)
     with (
         closing(options.location(options.namespace).open()) as bucket,

@@ -10,6 +10,7 @@ from typing import Generic, TypeVar
 
 from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.dump_format.metadata import RestorePlan, read_plan
+from steps.backups.key_policy import accept_unencrypted
 from steps.backups.physical.seeding.choice import check_same_backup
 from steps.backups.recovery.target import find_plan, parse_target
 from steps.backups.restoring.stored_request import Parameters
@@ -39,6 +40,7 @@ class BackupChoice(Generic[Options]):
     def __init__(self, options: Options, *, create: bool, replace: bool = False, connections: int = 16) -> None:
         request.check_options(options.backup, options.from_cluster)
         request.check_abandon(options.abandon, create)
+        accept_unencrypted(options.accept, options.backup)
         is_partial = bool(options.schemas or options.tables or replace)
         self.recovery_target = parse_target(
             options.until, options.until_gtid, options.before_gtid, options.skip_gtid, partial=is_partial

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import closing
 
+from steps.backups.key_policy import accept_unencrypted
 from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy, read_source, sized_like
 from steps.backups.loading.time_zone import defer_time_zone
 from steps.backups.restoring.stored_request import mark_new_cluster
@@ -35,6 +36,7 @@ def create_copy(options: NewClusterOptions) -> None:
     """
     if not options.like:
         return
+    accept_unencrypted(options.accept, options.backup)
     kube, cluster = client.connect(options.namespace), options.cluster
     if (existing := kube.find_cluster(cluster)) is not None:
         earlier_copy(existing)

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 import click
 
+from steps.backups.key_policy import accept_option
 from steps.backups.like import like as like_option
 from steps.backups.mirror.location import LocationOptions
 from steps.backups.recovery.target import RecoveryOptions
@@ -19,6 +20,7 @@ from steps.runbooks.restore import request
 _STORED = (
     *("backup", "from_cluster", "schemas", "tables", "until", "until_gtid", "before_gtid", "skip_gtid"),
     *("invisible_key", "accept_missing", "like", "keep_events_disabled", "from_bucket", "from_namespace"),
+    "accept",
 )
 
 
@@ -32,6 +34,7 @@ class BackupSelection(LocationOptions, RecoveryOptions):
     tables: str | None = option_field(request.tables)
     invisible_key: bool = option_field(request.invisible_key)
     accept_missing: bool = option_field(request.accept_missing)
+    accept: str | None = option_field(accept_option)
     keep_events_disabled: bool = option_field(request.keep_events_disabled)
     like: str | None = option_field(like_option)
     abandon: bool = option_field(request.abandon)
@@ -52,6 +55,7 @@ class NewClusterOptions(LocationOptions, TargetOptions):
     """The options of clone-backup and create-copy."""
 
     backup: str = option_field(request.backup)
+    accept: str | None = option_field(accept_option)
     like: str | None = option_field(like_option)
     servers: int = option_field(
         type=click.IntRange(1, 9), default=DEFAULT_REQUEST.servers, help="Final number of servers."

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from importlib.metadata import version
 from pathlib import Path
 
@@ -21,8 +21,11 @@ _STYLES = {
 }
 
 
-def write_reports(result: Result, namespace: str, folder: Path) -> tuple[Path, Path]:
-    """Write report.html and report.json, and return their paths."""
+def write_reports(result: Result, namespace: str, folder: Path, sealed_note: str = "") -> tuple[Path, Path]:
+    """Write report.html and report.json, and return their paths. With `sealed_note`, they have no row values."""
+    if sealed_note:
+        tables = [replace(each, samples=[], conflict_samples=[], updated_later_samples=[]) for each in result.tables]
+        result = replace(result, tables=tables)
     document = {
         "verdict": result.verdict.value,
         "summary": result.sentence,
@@ -59,6 +62,7 @@ def write_reports(result: Result, namespace: str, folder: Path) -> tuple[Path, P
         "mark": mark,
         "sentence": result.sentence,
         "tiles": tiles,
+        "sealed_note": sealed_note,
         "program": version("tiphys"),
     }
     html, data = folder / "report.html", folder / "report.json"

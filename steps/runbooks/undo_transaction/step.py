@@ -9,12 +9,13 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import click
 
 from steps.backups.binlogs.values import parse_gtids
+from steps.backups.sealed_report import SEALED, SEALED_HELP, how_to_open, must_seal, seal_files
 from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
 from steps.cluster.locks import journal
 from steps.cluster.locks.hold import hold_lock, lock_refusals
@@ -153,9 +154,8 @@ class UndoOutputs:
     html: Path | None = artifact("HTML report, with sample values.", "report.html")
     json: Path | None = artifact("JSON report.", "report.json")
     csv: Path | None = artifact("Key, reason and values of every conflict.", CONFLICTS_FILE)
-    updated_later: Path | None = field(
-        default=None, kw_only=True, metadata=artifact("Restored rows that had a later update.", UPDATED_FILE).metadata
-    )
+    updated_later: Path | None = artifact("Restored rows that had a later update.", UPDATED_FILE, default=None)
+    sealed: Path | None = artifact(SEALED_HELP, SEALED, default=None)
 
 
 @dataclass(frozen=True)
@@ -291,6 +291,10 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
     )
     if folder and not os.environ.get("S3_BUCKET"):
         outputs = _without_reports(outputs)
+    elif must_seal():
+        sealed = seal_files([html, data, conflicts, updated])
+        write_reports(result, namespace, outputs_folder(), how_to_open(namespace))
+        outputs = replace(outputs, csv=None, updated_later=None, sealed=sealed)
     if result.verdict == Verdict.REFUSED:
         raise Refused(result.problem, outputs)
     if result.uncounted:

@@ -19,7 +19,8 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.strict_mode import definitions_of, lenient_tables
 from steps.backups.restoring.load import release_of
 from steps.backups.restoring.primary import wait_for_primary
-from steps.backups.scratch.records import CHECKS, DataResult, VerificationRequest, load_record, now
+from steps.backups.scratch.records import CHECKS, DataResult, QueryResult, VerificationRequest, now
+from steps.backups.sealed_report import SEALED, SEALED_HELP, how_to_open, must_seal, seal_files
 from steps.clients.mysql.connection import query
 from steps.cluster.model import client
 from steps.cluster.model.credentials import root_credentials
@@ -28,16 +29,19 @@ from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.text import join_names
 from steps.runbooks.verify_backup.content import compare_names, compare_tables
-from steps.runbooks.verify_backup.handover import namespace_option, request_file, save_record
+from steps.runbooks.verify_backup.handover import load_request, namespace_option, request_file, save_record
 from steps.runbooks.verify_backup.physical import CRASHED, check_clone
 from steps.runbooks.verify_backup.queries import run_queries
 from steps.runbooks.verify_backup.server_failure import TableCrash, watching_server
 from steps.runbooks.verify_backup.step import moment_of
 
+QUERY_RESULTS = "report-queries.json"
+
 
 @dataclass(frozen=True)
 class VerifyChecksOutputs:
-    checks: Path = artifact("Check results for each table, object type and query.", CHECKS)
+    checks: Path = artifact("Check results for each table, object type and query.", CHECKS, is_input=True)
+    sealed: Path | None = artifact(SEALED_HELP, SEALED, default=None)
 
 
 @step("verify-checks")
@@ -45,7 +49,7 @@ class VerifyChecksOutputs:
 @request_file
 def verify_checks(namespace: str, order: Path) -> VerifyChecksOutputs:
     """Compare the restored data with the backup, check every table, and run the user-defined queries."""
-    request = load_record(VerificationRequest, order)
+    request = load_request(order)
     kube = client.connect(namespace)
     credentials = root_credentials(kube, kube.cluster(request.scratch))
     with (
@@ -61,7 +65,18 @@ def verify_checks(namespace: str, order: Path) -> VerifyChecksOutputs:
             check_server(TableCrash("It went down twice during CHECK TABLE."))
         elif problems:
             check_server(StepError(f"The checks found: {join_names(problems, 3)}."))
-    return VerifyChecksOutputs(save_record(CHECKS, result))
+    if not (result.answers and must_seal()):
+        return VerifyChecksOutputs(save_record(CHECKS, result))
+    sealed = seal_files([save_record(QUERY_RESULTS, replace(result, tables=(), kinds=(), notes=()))])
+    answers = tuple(_without_values(each) for each in result.answers)
+    public = replace(result, answers=answers, notes=(*result.notes, how_to_open(namespace)))
+    return VerifyChecksOutputs(save_record(CHECKS, public), sealed)
+
+
+def _without_values(result: QueryResult) -> QueryResult:
+    """Remove the result, and the reason for a failure, because MySQL's errors can quote values too."""
+    bad = f"it failed or had another result, as described in {QUERY_RESULTS}" if result.bad else ""
+    return replace(result, answer=f"see {QUERY_RESULTS}", bad=bad)
 
 
 def check_data(request: VerificationRequest, source: Source, target: Target) -> DataResult:

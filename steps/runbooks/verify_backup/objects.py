@@ -38,7 +38,7 @@ READ_BYTES = 1024 * 1024
 @dataclass(frozen=True)
 class VerifyObjectsOutputs:
     sound: bool = parameter("Whether all files of the backup are present and intact.")
-    objects: Path = artifact("The list of missing or damaged files.", OBJECTS)
+    objects: Path = artifact("The list of missing or damaged files.", OBJECTS, is_input=True)
 
 
 @step("verify-objects")

@@ -122,7 +122,7 @@ def _run_query(target: Target, user_query: UserQuery, snapshot_time: datetime, t
                 raise  # Do not record this as a failed check, because it says nothing about the data.
             bad = f"the query timed out after {timeout:g} s" if timed_out else f"the query failed: {error}"
     seconds = time.monotonic() - started
-    log("query-checked", name=user_query.name, good=not bad, why=bad, seconds=round(seconds, 3))
+    log("query-checked", name=user_query.name, good=not bad, seconds=round(seconds, 3))
     return QueryResult(
         user_query.name, user_query.sql, user_query.expect, answer_text, bad, round(seconds, 3), user_query.written
     )

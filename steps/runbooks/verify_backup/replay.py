@@ -22,7 +22,7 @@ from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding.baseline import as_cloned, read_baseline
 from steps.backups.restoring.primary import wait_for_primary
-from steps.backups.scratch.records import REPLAY, ReplayResult, VerificationRequest, load_record, now
+from steps.backups.scratch.records import REPLAY, ReplayResult, now
 from steps.backups.scratch.recovery import ScratchRecovery
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket
@@ -35,13 +35,15 @@ from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.runbooks.verify_backup.compare import CompareOptions, LiveCluster, SourceComparison, wait_for_archive
 from steps.runbooks.verify_backup.comparison_report import replay_problems
-from steps.runbooks.verify_backup.handover import namespace_option, request_file, save_record
+from steps.runbooks.verify_backup.handover import load_request, namespace_option, request_file, save_record
 from steps.runbooks.verify_backup.server_failure import server_failure, watching_server
 
 
 @dataclass(frozen=True)
 class VerifyReplayOutputs:
-    replay: Path = artifact("Results of the replay, the RPO measurement and the comparison with the source.", REPLAY)
+    replay: Path = artifact(
+        "Results of the replay, the RPO measurement and the comparison with the source.", REPLAY, is_input=True
+    )
 
 
 @step("verify-replay")
@@ -49,7 +51,7 @@ class VerifyReplayOutputs:
 @request_file
 def verify_replay(namespace: str, order: Path) -> VerifyReplayOutputs:
     """Replay the binlog archive on the restored backup. A failed replay is reported without failing this step."""
-    request = load_record(VerificationRequest, order)
+    request = load_request(order)
     kube = client.connect(namespace)
     credentials = root_credentials(kube, kube.cluster(request.scratch))
     primary = wait_for_primary(kube, request.scratch, credentials)

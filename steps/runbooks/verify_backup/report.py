@@ -28,10 +28,11 @@ from steps.backups.scratch.records import (
     parse_record,
     seconds_between,
 )
-from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.cluster.model import client
 from steps.core.advice import manual, offer
 from steps.core.declare import artifact, option, parameter, step
+from steps.core.digests import require_unchanged, was_written
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
@@ -43,6 +44,7 @@ from steps.runbooks.verify_backup.step import RPO_HELP
 from steps.runbooks.verify_backup.verdict import Result, judge
 
 HTML, JSON, XML = "report.html", "report.json", "report.xml"
+RECORDS = (ORDER, OBJECTS, SCRATCH, RESTORATION, CHECKS, REPLAY)
 T = TypeVar("T")
 
 
@@ -56,7 +58,7 @@ class VerifyReportOutputs:
     rpo_seconds: float | None = parameter(RPO_HELP, is_global=True)
     report: str = parameter("Path of the HTML report in the bucket.", is_global=True)
     html: Path | None = artifact("The report as HTML.", HTML)
-    json: Path | None = artifact("The report as JSON.", JSON)
+    json: Path | None = artifact("The report as JSON.", JSON, is_input=True)
     xml: Path | None = artifact("The report as JUnit XML.", XML)
     comparison: str = parameter(
         "Result of compare=source: equal, different, partial, not-run or not-requested.", is_global=True, default=""
@@ -101,9 +103,9 @@ def late_report(bucket: Bucket, place: str, folder: Path, *, stopped: bool) -> V
         folder: The local directory for the report files.
         stopped: Whether a user stopped the run.
     """
-    if f"{place}/{JSON}" in bucket.keys(f"{place}/"):
+    if content := _own_file(bucket, place, JSON):
         log("report-skipped", why="the run already has a report")
-        stored = json.loads(bucket.get(f"{place}/{JSON}"))
+        stored = json.loads(content)
         outputs = VerifyReportOutputs(
             str(stored["verdict"]), stored["rto_seconds"], stored["rpo_seconds"], f"{place}/{HTML}", None, None, None
         )
@@ -123,10 +125,10 @@ def late_report(bucket: Bucket, place: str, folder: Path, *, stopped: bool) -> V
 
 def read_result(bucket: Bucket, place: str, *, stopped: bool) -> Result | None:
     """Compute a run's verdict from its records in S3. Return None if the verification request was never written."""
-    keys = bucket.keys(f"{place}/")
 
     def record(kind: type[T], name: str) -> T | None:
-        return parse_record(kind, bucket.get(f"{place}/{name}"), name) if f"{place}/{name}" in keys else None
+        content = _own_file(bucket, place, name)
+        return None if content is None else parse_record(kind, content, name)
 
     request = record(VerificationRequest, ORDER)
     if request is None:
@@ -141,6 +143,18 @@ def read_result(bucket: Bucket, place: str, *, stopped: bool) -> Result | None:
         ended_at=now(),
         stopped=stopped,
     )
+
+
+def _own_file(bucket: Bucket, place: str, name: str) -> bytes | None:
+    """Return a file that a step of this run has stored, or None. Raise Refused if it was replaced."""
+    if not was_written(name):
+        return None
+    try:
+        content = bucket.get(f"{place}/{name}")
+    except ObjectNotFound:
+        return None
+    require_unchanged(name, content)
+    return content
 
 
 def publish(bucket: Bucket, place: str, result: Result, folder: Path) -> VerifyReportOutputs:

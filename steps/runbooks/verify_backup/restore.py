@@ -12,7 +12,6 @@ from steps.backups.scratch.records import (
     RESTORATION,
     RestoreResult,
     VerificationRequest,
-    load_record,
     now,
 )
 from steps.clients.kube.errors import Forbidden
@@ -22,7 +21,7 @@ from steps.cluster.state.restores.state import read_restores
 from steps.core.declare import artifact, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, VerdictInvalid
 from steps.core.log import log
-from steps.runbooks.verify_backup.handover import namespace_option, request_file, save_record
+from steps.runbooks.verify_backup.handover import load_request, namespace_option, request_file, save_record
 from steps.runbooks.verify_backup.server_failure import watching_server
 
 
@@ -30,7 +29,9 @@ from steps.runbooks.verify_backup.server_failure import watching_server
 class VerifyRestoreOutputs:
     restored: bool = parameter("Whether the restore succeeded.")
     replay: bool = parameter("Whether the binlog archive will be replayed on the restored backup.")
-    restoration: Path = artifact("Start and end time of the restore, and its error if it failed.", RESTORATION)
+    restoration: Path = artifact(
+        "Start and end time of the restore, and its error if it failed.", RESTORATION, is_input=True
+    )
 
 
 @step("verify-restore")
@@ -38,7 +39,7 @@ class VerifyRestoreOutputs:
 @request_file
 def verify_restore(namespace: str, order: Path) -> VerifyRestoreOutputs:
     """Restore the backup into the scratch cluster. A damaged backup is reported without failing this step."""
-    request = load_record(VerificationRequest, order)
+    request = load_request(order)
     started = now()
     rows = 0
     failure = ""

@@ -20,7 +20,8 @@ from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import find_backup
 from steps.backups.documents import InvalidDump, loads
 from steps.backups.dump_format.manifest import FORMAT, MANIFEST, Manifest, check_name, is_physical_manifest
-from steps.backups.encryption import Cipher, DecryptionError, Keyring
+from steps.backups.encryption import HOW_TO_ACCEPT, Cipher, DecryptionError, Keyring, check_plain_allowed
+from steps.backups.key_policy import accept_option, accept_unencrypted
 from steps.backups.mirror.location import Location, LocationOptions
 from steps.backups.scratch.cluster import scratch_name
 from steps.backups.scratch.records import ORDER, UserQuery, VerificationRequest, now, seconds_between
@@ -50,7 +51,7 @@ class VerifyPrepareOutputs:
     backup: str = parameter("Name of the backup that is verified.", is_global=True)
     rpo_seconds: float | None = parameter(RPO_HELP, is_global=True)
     full: bool = parameter("Whether the backup will be restored into a scratch cluster.")
-    order: Path = artifact("The verification request, which the other steps read.", ORDER)
+    order: Path = artifact("The verification request, which the other steps read.", ORDER, is_input=True)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -109,6 +110,7 @@ class VerifyPrepareOptions(LocationOptions, TargetOptions):
         default=0,
         help="Read at most this many MB of rows per second on the live cluster, for compare=source. 0 means no limit.",
     )
+    accept: str | None = option_field(accept_option)
 
 
 @step("verify-prepare")
@@ -116,6 +118,7 @@ def verify_prepare(options: VerifyPrepareOptions) -> VerifyPrepareOutputs:
     """Find the backup, read the user-defined queries and validate all parameters before anything is created."""
     namespace, cluster = options.namespace, options.cluster
     check_comparison(cluster, options.mode, options.compare, options.compare_server, options.rate_limit)
+    accept_unencrypted(options.accept, options.backup)
     kube = client.connect(namespace)
     # Reject an invalid duration now, rather than after the restore.
     budgets = [None if text is None else parse_duration(text) for text in (options.max_rto, options.max_age)]
@@ -147,6 +150,7 @@ def verify_prepare(options: VerifyPrepareOptions) -> VerifyPrepareOutputs:
             compare=options.compare,
             compare_server=options.compare_server or "",
             rate_limit=options.rate_limit,
+            accept=options.accept or "",
         ).reading_from(location)
         # Keep the backup's read lease after this step ends, so that the backup cannot be pruned between steps.
         with read_lease(bucket, name, run, lingers=True):
@@ -209,6 +213,7 @@ def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False
     Raises:
         BadParameters: The manifest does not exist, or has a newer format.
         StepError: The backup is encrypted with a key that is not available.
+        Refused: The backup is not encrypted, but must be.
     """
     try:
         content = bucket.get(key)
@@ -226,7 +231,9 @@ def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False
                 f"{FORMAT}. Verify it with the version that created it, or a newer one."
             )
         check_name(document, key.removesuffix(MANIFEST))
-        if document.get("encryption") and not locked:
+        if not document.get("encryption"):
+            check_plain_allowed(Keyring.read(os.environ), f"The backup {backup}", HOW_TO_ACCEPT)
+        elif not locked:
             # Decrypting the manifest also verifies that it has not been modified.
             content = Cipher.of(document, Keyring.read(os.environ)).open_manifest(content)
         return Manifest.parse(content, physical=True)

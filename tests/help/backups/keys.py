@@ -3,6 +3,15 @@
 import base64
 import os
 
+from steps.backups.key_policy import KEY_RECORD, RETIRED, SECRET, USED
+
 
 def new_key() -> str:
     return base64.b64encode(os.urandom(32)).decode()
+
+
+def retire_key(kube) -> None:
+    """Stop encrypting, so that later tests on the same platform can work without a key."""
+    kube.delete("secrets", SECRET)
+    used = (kube.get("configmaps", KEY_RECORD).get("data") or {}).get(USED, "unrecorded")
+    kube.patch("configmaps", "tiphys-settings", {"data": {RETIRED: used}})

@@ -104,6 +104,7 @@ class Life(ExitStack):
         patch.setattr("tiphys.commands.backups._installation", lambda _: INSTALLATION)
         patch.setattr("tiphys.clients.location.open_location", lambda *_: nullcontext(self.bucket))
         patch.setattr("tiphys.clients.keyring.read_usable_keys", lambda _: usable_keys(os.environ))
+        patch.setattr("tiphys.clients.keyring.uses_key", lambda _: bool(self.keys))
 
     @property
     def now(self):

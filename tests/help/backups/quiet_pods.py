@@ -67,7 +67,7 @@ class QuietPods(ExitStack, polling.Clock):
         self._patch(key_watch, own_pod=lambda: POD, stop_on_sigterm=lambda: str)
         self._patch(monitor, read_logs=self._read_logs)
         self._patch(archive_step, read_logs=self._read_logs, Archiver=self._archiver)
-        setup = ("session", "read_cluster_set", "read_restores", "history_of", "open_history")
+        setup = ("session", "read_cluster_set", "read_restores", "history_of", "open_history", "require_key_if_used")
         self._patch(archive_step, **{name: mock.MagicMock() for name in setup})
         self._patch(login, session=mock.MagicMock())
         self._patch(topology, read_views=self._read_views)

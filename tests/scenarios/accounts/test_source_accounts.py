@@ -10,6 +10,7 @@ from steps.clients.mysql.connection import Credentials, query
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.state.primary import primary_session
+from tests.help.backups.keys import retire_key
 from tests.help.mysql.releases import INSTALLED
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import wait_for
@@ -67,7 +68,7 @@ def test_backup_verifies_and_its_copy_rejects_the_sources_passwords(platform, sh
         platform.succeeds("restore", cluster=copy, create="true", backup=backup, like="backup")
     finally:
         if method == "physical":
-            kube.delete("secrets", "tiphys-backup-key")
+            retire_key(kube)
     assert accepted(platform, copy, operator_logins(kube)) == [LOOKALIKE.user]
     delete(kube, copy)
 

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from steps.backups import encryption
+from steps.backups import encryption, key_policy
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.mirror.status import read_statuses
 from steps.clients.kube.pods import is_ready, name_of
@@ -117,7 +117,7 @@ def test_key_rotation(request, platform, options):
     kube = platform.kube
     old_key, key = new_key(), new_key()
     platform.install()
-    kube.create("secrets", object_of("Secret", encryption.SECRET, stringData={"key": old_key}))
+    kube.create("secrets", object_of("Secret", key_policy.SECRET, stringData={"key": old_key}))
     cluster = DeployedCluster(platform, options, options.versions[-1])
     source, standby = Site(platform, cluster.name), Site(platform, "standby")
 
@@ -144,7 +144,7 @@ def test_key_rotation(request, platform, options):
             wait_for_progress(source, standby, old_key)
             before = permanent_runs(kube)
             rotated = {"stringData": {"key": key, "previous": old_key}}
-            rotate("backup key", lambda: kube.patch("secrets", encryption.SECRET, rotated))
+            rotate("backup key", lambda: kube.patch("secrets", key_policy.SECRET, rotated))
             rotate("S3 keys", lambda: replace_s3_keys(platform))
             after = permanent_runs(kube)
     assert before <= after, "a run has ended during the rotation"

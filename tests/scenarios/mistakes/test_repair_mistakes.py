@@ -22,7 +22,7 @@ import pytest
 from steps.clients.mysql.connection import query
 from steps.cluster.locks import cluster_lock
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
-from tests.help.backups.keys import new_key
+from tests.help.backups.keys import new_key, retire_key
 from tests.help.scenarios.cluster_health import topology, wait_until_healthy
 from tests.help.scenarios.platform_run import TIPHYS, kill_server, wait_for
 from tests.help.scenarios.run_steps import step_of
@@ -225,7 +225,7 @@ def repairs(platform, tmp_path_factory):
         yield repairs
     finally:
         print("", *repairs.figures, sep="\n")
-        kube.delete("secrets", "tiphys-backup-key")
+        retire_key(kube)
         archive("off")
         kube.delete("innodbclusters", CLUSTER)
 

@@ -14,7 +14,7 @@ from steps.clients.mysql.connection import query
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.labels import ENVIRONMENT_LABEL
-from tests.help.backups.keys import new_key
+from tests.help.backups.keys import new_key, retire_key
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
 from tests.help.scenarios.run_steps import step_of
 from tests.help.scenarios.shop_writers import connect
@@ -117,7 +117,7 @@ def test_physical_backup_with_an_approval_and_a_killed_step(platform, cluster, s
     kube = platform.kube
     secret = {"metadata": {"name": "tiphys-backup-key"}, "stringData": {"key": new_key()}}
     kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", **secret})
-    request.addfinalizer(lambda: kube.delete("secrets", "tiphys-backup-key"))
+    request.addfinalizer(lambda: retire_key(kube))
     backup = platform.succeeds("backup", cluster=cluster, method="physical").outputs["backup"]
     query(shop, "INSERT INTO shop.orders VALUES (4, 2, 'private')")
     gtid = delete_customer(shop, 2)

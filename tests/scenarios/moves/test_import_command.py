@@ -9,6 +9,7 @@ import pytest
 from steps.cluster.locks import journal
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.state.topology import read_topology
+from tests.help.backups.keys import retire_key
 from tests.help.runbooks.import_sql import DUMP_OPTIONS, SHOP, contents, run_client
 from tests.help.tiphys.next_command import next_command
 from tests.help.waiting import eventually
@@ -48,7 +49,7 @@ def test_dump_is_previewed_imported_and_removed_from_the_bucket(platform, tmp_pa
         assert done.returncode == 0 and "shop__before_" in done.stdout
         assert contents(host, "shop", root) == source and not uploads()
     finally:
-        kube.delete("secrets", "tiphys-backup-key")
+        retire_key(kube)
         kube.delete("innodbclusters", CLUSTER)
 
 

@@ -7,13 +7,14 @@ from dataclasses import replace
 
 import pytest
 
-from steps.backups.encryption import SECRET
+from steps.backups.key_policy import SECRET
 from steps.backups.physical.seeding.recipient import accepts
 from steps.clients.mysql.connection import query
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.state.divergence import compare_members
 from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError
+from tests.help.backups.keys import retire_key
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.shop_writers import Shop, connect
 from tests.help.waiting import eventually
@@ -41,7 +42,7 @@ def shop(platform):
         yield shop
     finally:
         shop.archive("off")
-        kube.delete("secrets", SECRET)
+        retire_key(kube)
         kube.delete("innodbclusters", SOURCE)
 
 

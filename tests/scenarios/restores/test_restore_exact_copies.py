@@ -12,6 +12,7 @@ from steps.clients.mysql.connection import Credentials, query
 from steps.clients.s3.bucket import Bucket
 from steps.runbooks.import_sql.load import Request, import_file
 from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
+from tests.help.backups.keys import retire_key
 from tests.help.mysql.login_loop import accepts
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
@@ -111,7 +112,7 @@ def test_program_imports_a_script_without_passing_a_scratch_server(platform, sou
 def test_application_logs_in_after_a_recovery_to_before_a_rotation(platform, source, method, request):
     kube, key = platform.kube, {"key": base64.b64encode(os.urandom(32)).decode()}
     kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET}, "stringData": key})
-    request.addfinalizer(lambda: kube.delete("secrets", SECRET))
+    request.addfinalizer(lambda: retire_key(kube))
 
     def login():
         return Credentials("forms", kube.secret("exact-forms-db")["password"])

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from steps.backups.encryption import SECRET
+from steps.backups.key_policy import SECRET
 from steps.backups.physical.seeding.recipient import accepts
 from steps.backups.scratch.cluster import scratch_name
 from steps.clients.mysql.connection import query
@@ -20,6 +20,7 @@ from steps.cluster.state.divergence import compare_members
 from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
+from tests.help.backups.keys import retire_key
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.shop_writers import Shop, connect
@@ -184,7 +185,7 @@ def test_physical_backup_is_restored_verified_and_used_for_one_table(platform, t
         assert_no_scratch(platform, side.name)
     finally:
         shop.archive("off")
-        kube.delete("secrets", SECRET)
+        retire_key(kube)
         for cluster in (SOURCE, COPY):
             if kube.find("innodbclusters", cluster):
                 kube.delete("innodbclusters", cluster)

@@ -5,8 +5,9 @@ import os
 
 import pytest
 
-from steps.backups.encryption import SECRET
+from steps.backups.key_policy import SECRET
 from steps.clients.mysql.connection import query
+from tests.help.backups.keys import retire_key
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.shop_writers import Shop, connect
 
@@ -75,7 +76,7 @@ def test_settings_are_applied_or_named(platform):
         assert broken.phase == "Failed" and "is in a crash loop" in platform.logs(broken), platform.logs(broken)
     finally:
         shop.archive("off")
-        kube.delete("secrets", SECRET)
+        retire_key(kube)
         for cluster in (SOURCE, COPY, LOADED, BROKEN):
             if kube.find("innodbclusters", cluster):
                 kube.delete("innodbclusters", cluster)

@@ -34,6 +34,7 @@ STANDBYS = "tiphys-standbys"
 REBUILDS = "tiphys-rebuilds"
 SET_RESOURCES = "tiphys-resources"
 ACCOUNTS_BY_MODULE = {
+    "backups/key_record.py": ["tiphys-backups", "tiphys-binlogs", "tiphys-upgrades", "tiphys-reap"],
     "cluster/operations/repair/actions.py": ["tiphys-repairs", REAP],
     "cluster/model/policy/auto_repair.py": [RUNBOOKS, "tiphys-repairs", "tiphys-resizes"],
     "orchestration/auto_repair/permission.py": [RUNBOOKS, "tiphys-repairs", "tiphys-resizes"],
@@ -305,6 +306,7 @@ NAMES = {
         "STATE_CONFIGMAP": "tiphys-notify-state",
         "INCIDENTS": "tiphys-incidents",
         "RECORDS": "tiphys-automation",
+        "KEY_RECORD": "tiphys-encryption",
         "MAPPING": "tiphys-alerts",
         "RULES": "tiphys-triggerable",
     },

@@ -8,6 +8,8 @@ import click
 import pytest
 import yaml
 
+from steps.core.outputs import digest_output
+from steps.runbooks.verify_backup.report import JSON, RECORDS
 from steps.runbooks.verify_backup.step import verify_prepare
 from tiphys.rendering import not_honoured
 from workflows.verify_backup import build
@@ -71,7 +73,7 @@ def test_outputs_are_global_and_steps_get_only_the_secrets_they_need(spec: dict[
         "next",
         "summary",
     }
-    assert {o["globalName"] for o in outputs} == names
+    assert {o["globalName"] for o in outputs} == names | {digest_output(file) for file in (*RECORDS, JSON)}
     variables = {
         name: {variable["name"] for variable in template["container"]["env"]}
         for name, template in found.items()

@@ -65,7 +65,8 @@ def _role(name: str, namespace: str, *rights: Object) -> Object:
         _rule(_ARGO, ["workflowtemplates", "cronworkflows"], "get", "list", "watch"),
         _rule("", ["pods", "pods/log"], "get", "list", "watch"),
         _rule("mysql.oracle.com", ["innodbclusters"], "get", "list"),
-        _rule("", ["configmaps"], "get") | {"resourceNames": ["tiphys-clusters", "tiphys-settings"]},
+        _rule("", ["configmaps"], "get")
+        | {"resourceNames": ["tiphys-clusters", "tiphys-encryption", "tiphys-settings"]},
         _rule("", ["secrets"], "get") | {"resourceNames": [REPORTS_SECRET]},
         *rights,
     ]

@@ -15,7 +15,15 @@ import zstandard
 
 from steps.backups.binlogs.archive.documents import DamagedArchive, Piece
 from steps.backups.binlogs.archive.layout import Archive
-from steps.backups.encryption import Cipher, DecryptionError, Keyring, Readable, check_plain_allowed, fingerprint_in
+from steps.backups.encryption import (
+    HOW_TO_ACCEPT,
+    Cipher,
+    DecryptionError,
+    Keyring,
+    Readable,
+    check_plain_allowed,
+    fingerprint_in,
+)
 from steps.clients.mysql.binlog.events import (
     CHUNK_BYTES,
     MAGIC,
@@ -131,7 +139,8 @@ def cipher_of(piece: Piece, keyring: Keyring | None) -> Cipher | None:
         Refused: The piece is not encrypted, but must be.
     """
     if not piece.stored.get("encryption"):
-        check_plain_allowed(keyring, f"The binlog {piece.file}", "Start from a later backup, or stop before this piece")
+        action = f"Start from a later backup, or stop before this piece. {HOW_TO_ACCEPT}"
+        check_plain_allowed(keyring, f"The binlog {piece.file}", action)
         return None
     cipher = Cipher.of(piece.stored, keyring)
     cipher.open_manifest(json.dumps(piece.stored).encode())

@@ -89,7 +89,7 @@ def back_up_by_operator(
     if environment.get("TIPHYS_BACKUP_KEY"):
         raise BadParameters(
             "The Secret tiphys-backup-key enables backup encryption, which the operator does not support. Use "
-            "method=tiphys, or remove the Secret if S3 server-side encryption is sufficient."
+            "method=tiphys."
         )
     settings = mysqlbackup.operator_s3_settings(environment)
     require_default_encryption(bucket)

@@ -13,9 +13,11 @@ from steps.backups.binlogs.archive.incomplete import LenientArchive
 from steps.backups.binlogs.archive.key_periods import key_periods
 from steps.backups.binlogs.archive.spans import span_of
 from steps.backups.catalog.listing import read_catalog
-from steps.backups.encryption import PASSED_VARIABLE, PLAIN, SETTING_VARIABLE, Key, Keyring
+from steps.backups.encryption import PASSED_VARIABLE, PLAIN, Key, Keyring
+from steps.backups.key_policy import USED_VARIABLE
 from steps.backups.mirror.location import pulled_mirror
 from steps.backups.mirror.status import MirrorStatus, save_status
+from steps.backups.status.backups import backup_status
 from steps.backups.status.binlog_checks import read_archiving
 from steps.backups.status.key_checks import check_keys
 from steps.backups.status.keys import limited_to_keys, usable_keys
@@ -88,11 +90,24 @@ def test_only_a_step_that_receives_the_keys_reports_a_deleted_secret(bucket, mon
     assert severities(made) == {}
 
 
-def test_plain_piece_is_critical_only_if_encryption_is_required(bucket, monkeypatch):
+def test_plain_piece_is_critical(bucket):
     back_up(made := GeneratedArchive(bucket), NEW)
-    assert severities(write(made, NEW, PLAIN, NEW)) == {"backup-key": "warning"}
-    monkeypatch.setenv(SETTING_VARIABLE, "of")
-    assert severities(made) == {"backup-key": "critical", "require-encryption": "warning"}
+    assert severities(write(made, NEW, PLAIN, NEW)) == {"backup-key": "critical"}
+
+
+def test_plain_backup_is_critical_unless_the_one_before_it_is_encrypted(bucket):
+    back_up(made := GeneratedArchive(bucket), PLAIN)
+    assert severities(made) == {"backup-key": "critical"}
+    encrypted = back_up(write(made, NEW), NEW)
+    back_up(write(made, NEW), PLAIN)
+    assert backup_status(resource(made), read_catalog(bucket)).name == encrypted
+
+
+def test_lost_key_is_named_as_the_cause(bucket, monkeypatch):
+    monkeypatch.delenv("TIPHYS_BACKUP_KEY")
+    monkeypatch.setenv(USED_VARIABLE, fingerprint(NEW))
+    (finding,) = check_keys(resource(GeneratedArchive(bucket)), read_catalog(bucket))
+    assert finding.severity == "critical" and fingerprint(NEW) in finding.seen
 
 
 def test_future_commit_does_not_extend_a_period_past_a_missing_key(bucket):

@@ -6,11 +6,12 @@ import sys
 
 import pytest
 
+from steps.backups.encryption import Keyring
 from steps.backups.mirror.status import read_statuses
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import server_time
 from steps.clients.s3.settings import Settings
-from steps.core.errors import StepError, Temporary
+from steps.core.errors import Refused, StepError, Temporary
 from steps.core.own_pod import VARIABLES
 from steps.orchestration.schedules import key_watch
 from steps.orchestration.schedules.start import ScheduleProblem
@@ -104,6 +105,16 @@ def test_key_survives_a_deleted_secret_an_outage_and_a_mistake(watch, kube, own_
     kube.create("configmaps", object_of("ConfigMap", "tiphys-settings", data={"s3-checksum": "none"}))
     environment = next_environment(watch)
     assert (environment["TIPHYS_BACKUP_KEY"], environment["S3_CHECKSUM"]) == (KEY, "none")
+
+
+@pytest.mark.variation
+def test_step_stops_after_its_key_was_taken_out_of_the_secret(watch, kube, monkeypatch):
+    monkeypatch.setenv("TIPHYS_BACKUP_KEY", KEY)
+    store(kube, BACKUP_KEY, key=KEY)
+    watch.restart_if_changed()
+    store(kube, BACKUP_KEY, key="")
+    with pytest.raises(Refused, match="has used the backup key"):
+        Keyring.read(next_environment(watch))
 
 
 @pytest.fixture

@@ -226,12 +226,9 @@ def test_folder_source_decrypts_transparently(tmp_path: Path, monkeypatch: pytes
     assert Manifest.parse(read_all(source, "tiphys.json")).files["a"].data_sha256 == "f" * 64
 
 
-def test_unencrypted_backup_is_read_despite_a_key_and_this_is_logged_once(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_unencrypted_folder_is_read_despite_a_key(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TIPHYS_BACKUP_KEY", new_key())
     (tmp_path / "@.json").write_bytes(b"{}")
     (tmp_path / "tiphys.json").write_bytes(manifest().dump())
     source = FolderSource(tmp_path)
     assert read_all(source, "@.json") == b"{}" == read_all(source, "@.json")
-    assert [json.loads(line)["event"] for line in capsys.readouterr().err.splitlines()] == ["encryption-missing"]

@@ -115,7 +115,8 @@ class WholeLife(RuleBasedStateMachine):
         return [each for each in whole if not each.has_failed and not (each.base and each.base.has_failed)]
 
     def _has_keys(self, *stored):
-        return all(each.key in ("", *self.life.keys) for each in stored)
+        """Unencrypted data is usable only in an installation without a key."""
+        return all(each.key in (self.life.keys or [""]) for each in stored)
 
     @invariant()
     def recoverable_times_can_be_recovered(self):

@@ -48,6 +48,7 @@ rules:
       - ''
     resourceNames:
       - tiphys-clusters
+      - tiphys-encryption
       - tiphys-settings
     resources:
       - configmaps

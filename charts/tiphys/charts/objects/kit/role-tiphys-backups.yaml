@@ -52,3 +52,11 @@ rules:
       - configmaps
     verbs:
       - get
+  - apiGroups:
+      - ''
+    resourceNames:
+      - tiphys-encryption
+    resources:
+      - configmaps
+    verbs:
+      - patch

@@ -35,3 +35,11 @@ rules:
       - configmaps
     verbs:
       - get
+  - apiGroups:
+      - ''
+    resourceNames:
+      - tiphys-encryption
+    resources:
+      - configmaps
+    verbs:
+      - patch

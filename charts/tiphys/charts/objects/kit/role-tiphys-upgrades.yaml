@@ -121,3 +121,11 @@ rules:
       - configmaps
     verbs:
       - patch
+  - apiGroups:
+      - ''
+    resourceNames:
+      - tiphys-encryption
+    resources:
+      - configmaps
+    verbs:
+      - patch

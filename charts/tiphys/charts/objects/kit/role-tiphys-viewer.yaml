@@ -40,6 +40,7 @@ rules:
       - ''
     resourceNames:
       - tiphys-clusters
+      - tiphys-encryption
       - tiphys-settings
     resources:
       - configmaps

@@ -309,6 +309,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -323,12 +341,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:

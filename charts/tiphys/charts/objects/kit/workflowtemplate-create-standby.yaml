@@ -308,6 +308,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -322,12 +340,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -465,6 +477,7 @@ spec:
           - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
           - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
@@ -601,6 +614,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -615,12 +646,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -676,6 +701,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -812,6 +838,7 @@ spec:
           - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
           - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
@@ -947,6 +974,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -961,12 +1006,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -1013,6 +1052,7 @@ spec:
           - name: from-bucket
           - name: from-namespace
           - name: backup
+          - name: accept
           - name: like
           - name: servers
           - name: start-with
@@ -1073,6 +1113,7 @@ spec:
           - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
           - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
@@ -1208,6 +1249,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -1222,12 +1281,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -1274,6 +1327,7 @@ spec:
           - name: from-bucket
           - name: from-namespace
           - name: backup
+          - name: accept
           - name: like
           - name: servers
           - name: start-with
@@ -1544,6 +1598,7 @@ spec:
           - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
           - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
@@ -1675,6 +1730,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -1689,12 +1762,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -1750,6 +1817,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -1985,6 +2053,8 @@ spec:
                   value: "false"
                 - name: accept-missing
                   value: "false"
+                - name: accept
+                  value: ''
                 - name: keep-events-disabled
                   value: "true"
                 - name: like
@@ -2025,6 +2095,8 @@ spec:
                   value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{steps.find-backup.outputs.parameters.found}}'
+                - name: accept
+                  value: ''
                 - name: like
                   value: '{{workflow.parameters.like}}'
                 - name: servers
@@ -2066,6 +2138,8 @@ spec:
                   value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{steps.find-backup.outputs.parameters.found}}'
+                - name: accept
+                  value: ''
                 - name: like
                   value: '{{workflow.parameters.like}}'
                 - name: servers
@@ -2166,6 +2240,8 @@ spec:
                   value: "false"
                 - name: accept-missing
                   value: "false"
+                - name: accept
+                  value: ''
                 - name: keep-events-disabled
                   value: "true"
                 - name: like
@@ -2329,6 +2405,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -2343,12 +2437,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:

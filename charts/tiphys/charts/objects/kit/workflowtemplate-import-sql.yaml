@@ -51,6 +51,12 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: accept
+        description: With `unencrypted`, use the named data although the installation has a backup key and that data or the binlogs after it are not encrypted. Anyone who can write to the bucket could have replaced them.
+        enum:
+          - ''
+          - unencrypted
+        value: ''
       - name: definer
         description: Existing account that views and stored programs run as, instead of root.
         value: ''
@@ -118,6 +124,7 @@ spec:
           - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
           - "--parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--definer={{=replace(inputs.parameters['definer'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
@@ -242,6 +249,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -256,12 +281,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -309,6 +328,7 @@ spec:
           - name: invisible-key
           - name: parallel
           - name: dry-run
+          - name: accept
           - name: definer
           - name: can-ask
             value: "false"
@@ -510,6 +530,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
         image: '@IMAGE@'
         resources:
           limits:
@@ -583,6 +621,8 @@ spec:
                   value: '{{workflow.parameters.parallel}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: definer
                   value: '{{workflow.parameters.definer}}'
                 - name: can-ask
@@ -755,6 +795,8 @@ spec:
                   value: '{{workflow.parameters.parallel}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: definer
                   value: '{{workflow.parameters.definer}}'
                 - name: can-ask
@@ -773,6 +815,7 @@ spec:
           - name: invisible-key
           - name: parallel
           - name: dry-run
+          - name: accept
           - name: definer
           - name: can-ask
       outputs:
@@ -806,6 +849,8 @@ spec:
                   value: '{{inputs.parameters.parallel}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
                 - name: can-ask
@@ -824,6 +869,7 @@ spec:
           - name: invisible-key
           - name: parallel
           - name: dry-run
+          - name: accept
           - name: definer
           - name: can-ask
       outputs:
@@ -855,6 +901,8 @@ spec:
                   value: '{{inputs.parameters.parallel}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
                 - name: can-ask
@@ -885,6 +933,7 @@ spec:
           - name: invisible-key
           - name: parallel
           - name: dry-run
+          - name: accept
           - name: definer
           - name: can-ask
       outputs:
@@ -918,6 +967,8 @@ spec:
                   value: '{{inputs.parameters.parallel}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
                 - name: can-ask
@@ -936,6 +987,7 @@ spec:
           - name: invisible-key
           - name: parallel
           - name: dry-run
+          - name: accept
           - name: definer
           - name: can-ask
       outputs:
@@ -967,6 +1019,8 @@ spec:
                   value: '{{inputs.parameters.parallel}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
                 - name: can-ask
@@ -1074,6 +1128,7 @@ spec:
           - invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}
           - parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}
           - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
           - definer={{=replace(inputs.parameters['definer'], '$', '$' + '$')}}
         command:
           - step
@@ -1127,6 +1182,8 @@ spec:
             value: "4"
           - name: dry-run
             value: "false"
+          - name: accept
+            value: ''
           - name: definer
             value: ''
       outputs:

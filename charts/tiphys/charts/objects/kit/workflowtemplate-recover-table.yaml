@@ -37,6 +37,12 @@ spec:
       - name: skip-gtid
         description: Replay the binlog archive without these transactions (a GTID set).
         value: ''
+      - name: accept
+        description: With `unencrypted`, use the named data although the installation has a backup key and that data or the binlogs after it are not encrypted. Anyone who can write to the bucket could have replaced them.
+        enum:
+          - ''
+          - unencrypted
+        value: ''
       - name: backup
         description: Name of the backup to start from, or `latest` for the newest backup before the recovery target.
         value: latest
@@ -123,6 +129,7 @@ spec:
           - "--skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}"
           - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
           - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
           - "--replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
@@ -249,6 +256,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -263,12 +288,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -305,6 +324,7 @@ spec:
           - name: skip-gtid
           - name: from-bucket
           - name: from-namespace
+          - name: accept
           - name: backup
           - name: replace
           - name: dry-run
@@ -378,6 +398,7 @@ spec:
           - "--skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}"
           - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
           - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}"
           - "--request={{=replace(inputs.parameters['request'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
@@ -503,6 +524,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -517,12 +556,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -568,6 +601,7 @@ spec:
           - name: skip-gtid
           - name: from-bucket
           - name: from-namespace
+          - name: accept
           - name: replace
           - name: request
           - name: can-ask
@@ -759,6 +793,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -773,12 +825,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -994,6 +1040,8 @@ spec:
                   value: '{{workflow.parameters.from-bucket}}'
                 - name: from-namespace
                   value: '{{workflow.parameters.from-namespace}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: backup
                   value: '{{workflow.parameters.backup}}'
                 - name: replace
@@ -1021,6 +1069,8 @@ spec:
                   value: '{{workflow.parameters.from-bucket}}'
                 - name: from-namespace
                   value: '{{workflow.parameters.from-namespace}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: replace
                   value: '{{workflow.parameters.replace}}'
                 - name: request
@@ -1123,6 +1173,7 @@ spec:
           - until-gtid={{=replace(inputs.parameters['until-gtid'], '$', '$' + '$')}}
           - before-gtid={{=replace(inputs.parameters['before-gtid'], '$', '$' + '$')}}
           - skip-gtid={{=replace(inputs.parameters['skip-gtid'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
           - backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}
           - replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}
           - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
@@ -1177,6 +1228,8 @@ spec:
           - name: before-gtid
             value: ''
           - name: skip-gtid
+            value: ''
+          - name: accept
             value: ''
           - name: backup
             value: latest

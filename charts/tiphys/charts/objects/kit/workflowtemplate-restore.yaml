@@ -71,6 +71,12 @@ spec:
       - name: parallel
         description: Number of connections that load rows.
         value: "4"
+      - name: accept
+        description: With `unencrypted`, use the named data although the installation has a backup key and that data or the binlogs after it are not encrypted. Anyone who can write to the bucket could have replaced them.
+        enum:
+          - ''
+          - unencrypted
+        value: ''
       - name: keep-events-disabled
         description: Restore scheduled events in the disabled state, so that none of them deletes or changes the restored rows.
         enum:
@@ -255,6 +261,7 @@ spec:
           - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
           - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
@@ -391,6 +398,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -405,12 +430,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -466,6 +485,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -602,6 +622,7 @@ spec:
           - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
           - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
@@ -737,6 +758,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -751,12 +790,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -803,6 +836,7 @@ spec:
           - name: from-bucket
           - name: from-namespace
           - name: backup
+          - name: accept
           - name: like
           - name: servers
           - name: start-with
@@ -863,6 +897,7 @@ spec:
           - "--from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}"
           - "--from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}"
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
@@ -998,6 +1033,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -1012,12 +1065,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -1064,6 +1111,7 @@ spec:
           - name: from-bucket
           - name: from-namespace
           - name: backup
+          - name: accept
           - name: like
           - name: servers
           - name: start-with
@@ -1334,6 +1382,7 @@ spec:
           - "--tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}"
           - "--invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}"
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
@@ -1465,6 +1514,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -1479,12 +1546,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -1540,6 +1601,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -1799,6 +1861,8 @@ spec:
                   value: '{{workflow.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{workflow.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
                 - name: like
@@ -2002,6 +2066,8 @@ spec:
                   value: '{{workflow.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{workflow.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
                 - name: like
@@ -2044,6 +2110,8 @@ spec:
                   value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{steps.find-backup.outputs.parameters.found}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: like
                   value: '{{workflow.parameters.like}}'
                 - name: servers
@@ -2085,6 +2153,8 @@ spec:
                   value: '{{workflow.parameters.from-namespace}}'
                 - name: backup
                   value: '{{steps.find-backup.outputs.parameters.found}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: like
                   value: '{{workflow.parameters.like}}'
                 - name: servers
@@ -2185,6 +2255,8 @@ spec:
                   value: '{{workflow.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{workflow.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
                 - name: like
@@ -2262,6 +2334,8 @@ spec:
                   value: '{{workflow.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{workflow.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
                 - name: like
@@ -2320,6 +2394,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -2371,6 +2446,8 @@ spec:
                   value: '{{inputs.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{inputs.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
@@ -2411,6 +2488,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -2462,6 +2540,8 @@ spec:
                   value: '{{inputs.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{inputs.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
@@ -2520,6 +2600,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -2571,6 +2652,8 @@ spec:
                   value: '{{inputs.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{inputs.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
@@ -2611,6 +2694,7 @@ spec:
           - name: tables
           - name: invisible-key
           - name: accept-missing
+          - name: accept
           - name: keep-events-disabled
           - name: like
           - name: abandon
@@ -2662,6 +2746,8 @@ spec:
                   value: '{{inputs.parameters.invisible-key}}'
                 - name: accept-missing
                   value: '{{inputs.parameters.accept-missing}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
                 - name: like
@@ -2799,6 +2885,7 @@ spec:
           - invisible-key={{=replace(inputs.parameters['invisible-key'], '$', '$' + '$')}}
           - accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}
           - parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
           - keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}
           - until={{=replace(inputs.parameters['until'], '$', '$' + '$')}}
           - until-gtid={{=replace(inputs.parameters['until-gtid'], '$', '$' + '$')}}
@@ -2883,6 +2970,8 @@ spec:
             value: "false"
           - name: parallel
             value: "4"
+          - name: accept
+            value: ''
           - name: keep-events-disabled
             value: "false"
           - name: until

@@ -252,6 +252,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_ARGO_UI_URL
             valueFrom:
               configMapKeyRef:
@@ -274,12 +292,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -358,6 +370,13 @@ spec:
             path: /tmp/outputs/report-updated-later.csv
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report-updated-later.csv'
+          - name: report-sealed
+            archive:
+              none: {}
+            optional: true
+            path: /tmp/outputs/report.sealed
+            s3:
+              key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report.sealed'
         parameters:
           - name: verdict
             description: planned, undone, nothing-to-do, incomplete or refused.
@@ -578,6 +597,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_ARGO_UI_URL
             valueFrom:
               configMapKeyRef:
@@ -600,12 +637,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -695,6 +726,13 @@ spec:
             path: /tmp/outputs/report-updated-later.csv
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report-updated-later.csv'
+          - name: report-sealed
+            archive:
+              none: {}
+            optional: true
+            path: /tmp/outputs/report.sealed
+            s3:
+              key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report.sealed'
         parameters:
           - name: verdict
             description: planned, undone, nothing-to-do, incomplete or refused.

@@ -71,6 +71,12 @@ spec:
       - name: rate-limit
         description: Read at most this many MB of rows per second on the live cluster, for compare=source. 0 means no limit.
         value: "0"
+      - name: accept
+        description: With `unencrypted`, use the named data although the installation has a backup key and that data or the binlogs after it are not encrypted. Anyone who can write to the bucket could have replaced them.
+        enum:
+          - ''
+          - unencrypted
+        value: ''
       - name: from-bucket
         description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read.
         value: ''
@@ -218,6 +224,7 @@ spec:
           - "--compare={{=replace(inputs.parameters['compare'], '$', '$' + '$')}}"
           - "--compare-server={{=replace(inputs.parameters['compare-server'], '$', '$' + '$')}}"
           - "--rate-limit={{=replace(inputs.parameters['rate-limit'], '$', '$' + '$')}}"
+          - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -340,6 +347,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -354,12 +379,6 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
@@ -403,6 +422,7 @@ spec:
           - name: compare
           - name: compare-server
           - name: rate-limit
+          - name: accept
           - name: s3-prefix
             valueFrom:
               configMapKeyRef:
@@ -436,6 +456,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/full
+          - name: internal_digest_order
+            globalName: internal_digest_order
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_order
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -584,6 +609,26 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: verify-backup
         image: '@IMAGE@'
@@ -630,6 +675,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/sound
+          - name: internal_digest_objects
+            globalName: internal_digest_objects
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_objects
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -679,6 +729,8 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: verify-backup
         image: '@IMAGE@'
@@ -720,6 +772,11 @@ spec:
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/scratch.json'
         parameters:
+          - name: internal_digest_scratch
+            globalName: internal_digest_scratch
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_scratch
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -869,6 +926,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -883,18 +958,14 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: verify-backup
         image: '@IMAGE@'
@@ -946,6 +1017,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/replay
+          - name: internal_digest_restoration
+            globalName: internal_digest_restoration
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_restoration
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -1095,6 +1171,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -1109,18 +1203,14 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: verify-backup
         image: '@IMAGE@'
@@ -1161,7 +1251,19 @@ spec:
             path: /tmp/outputs/checks.json
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/checks.json'
+          - name: report-sealed
+            archive:
+              none: {}
+            optional: true
+            path: /tmp/outputs/report.sealed
+            s3:
+              key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report.sealed'
         parameters:
+          - name: internal_digest_checks
+            globalName: internal_digest_checks
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_checks
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -1311,6 +1413,24 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_BACKUP_KEY
             valueFrom:
               secretKeyRef:
@@ -1325,18 +1445,14 @@ spec:
                 optional: true
           - name: TIPHYS_BACKUP_KEY_PASSED
             value: "true"
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
           - name: TIPHYS_CLONE_NETWORKS
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_RUNBOOK
             value: verify-backup
         image: '@IMAGE@'
@@ -1378,6 +1494,11 @@ spec:
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/replay.json'
         parameters:
+          - name: internal_digest_replay
+            globalName: internal_digest_replay
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_replay
           - name: next
             description: What to do next, as a JSON list, best first.
             globalName: next
@@ -1526,12 +1647,42 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_ARGO_UI_URL
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: argo-ui-url
                 optional: true
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_OBJECTS
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_objects ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_SCRATCH
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_scratch ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_RESTORATION
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_restoration ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_CHECKS
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_checks ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_REPLAY
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_replay ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_RUNBOOK
@@ -1610,6 +1761,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: internal_digest_report
+            globalName: internal_digest_report
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_report
           - name: comparison
             description: 'Result of compare=source: equal, different, partial, not-run or not-requested.'
             globalName: comparison
@@ -1778,12 +1934,44 @@ spec:
                 name: tiphys-settings
                 key: installation-id
                 optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_ARGO_UI_URL
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: argo-ui-url
                 optional: true
+          - name: TIPHYS_DIGEST_ORDER
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_OBJECTS
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_objects ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_SCRATCH
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_scratch ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_RESTORATION
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_restoration ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_CHECKS
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_checks ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_REPLAY
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_replay ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_DIGEST_REPORT
+            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_report ?? false), ''$'', ''$'' + ''$'')}}'
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
         image: '@IMAGE@'
@@ -1860,6 +2048,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: internal_digest_report
+            globalName: internal_digest_report
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_report
           - name: comparison
             description: 'Result of compare=source: equal, different, partial, not-run or not-requested.'
             globalName: comparison
@@ -2050,6 +2243,8 @@ spec:
                   value: '{{workflow.parameters.compare-server}}'
                 - name: rate-limit
                   value: '{{workflow.parameters.rate-limit}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
             template: verify-prepare
         - - name: verify-objects
             arguments:
@@ -2174,6 +2369,7 @@ spec:
           - compare={{=replace(inputs.parameters['compare'], '$', '$' + '$')}}
           - compare-server={{=replace(inputs.parameters['compare-server'], '$', '$' + '$')}}
           - rate-limit={{=replace(inputs.parameters['rate-limit'], '$', '$' + '$')}}
+          - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
           - from-bucket={{=replace(inputs.parameters['from-bucket'], '$', '$' + '$')}}
           - from-namespace={{=replace(inputs.parameters['from-namespace'], '$', '$' + '$')}}
         command:
@@ -2241,6 +2437,8 @@ spec:
             value: ''
           - name: rate-limit
             value: "0"
+          - name: accept
+            value: ''
           - name: from-bucket
             value: ''
           - name: from-namespace

@@ -542,6 +542,8 @@ def test_table_above_the_transaction_limit_is_swapped_while_a_client_writes_chil
 @pytest.mark.soak
 def test_temporary_dump_is_encrypted_like_a_backup(shop, copy, monkeypatch):
     monkeypatch.setenv(next(iter(VARIABLES)), "a" * 43 + "=")
+    shop.commit("INSERT INTO app.audit VALUES (9)")
+    shop.back_up()
     transfer = prepared(shop, copy, "app.orders")
     files = shop.bucket.keys(transfer.dump.prefix)
     assert "`note` varchar" in transfer.read_plan().tables[0].ddl

@@ -97,9 +97,9 @@ def back_up(bucket, dumps, monkeypatch):
 
     If the cluster is None, the backup gets no spec.
     """
-    monkeypatch.setenv("TIPHYS_BACKUP_KEY", KEY["TIPHYS_BACKUP_KEY"])
 
     def store(cluster, *, encrypted=False):
+        monkeypatch.setenv("TIPHYS_BACKUP_KEY", KEY["TIPHYS_BACKUP_KEY"] if encrypted else "")
         manifest, cipher = dumps[encrypted]
         content = replace(manifest, cluster_spec=cluster and SourceSpec.of(cluster).to_json()).dump()
         bucket.put(backup_prefix(manifest.name) + MANIFEST, cipher.seal_manifest(content) if cipher else content)
@@ -300,12 +300,13 @@ def test_zones_and_the_fields_of_a_profile_are_not_reported_as_lacking(kube, bac
 
 
 @pytest.mark.variation
-def test_plan_warns_about_a_plain_backup_or_refuses_it(back_up, monkeypatch):
-    def plan(name):
-        return run(restore, backup=name, create=True, dry_run=True).plan
+def test_plan_refuses_a_plain_backup_unless_it_is_accepted(back_up, monkeypatch):
+    def plan(name, **options):
+        return run(restore, backup=name, create=True, dry_run=True, **options).plan
 
-    assert f"Warning: The backup {PLAIN} is not encrypted" in plan(back_up(None))
-    monkeypatch.setenv("TIPHYS_REQUIRE_ENCRYPTION", "on")
-    with pytest.raises(Refused, match="require-encryption"):
+    assert "Warning" not in plan(back_up(None))
+    monkeypatch.setenv("TIPHYS_BACKUP_KEY", KEY["TIPHYS_BACKUP_KEY"])
+    assert f"Warning: The backup {PLAIN} is not encrypted" in plan(PLAIN, accept="unencrypted")
+    with pytest.raises(Refused, match="accept=unencrypted"):
         plan(PLAIN)
     assert "Warning" not in plan(back_up(None, encrypted=True))
