@@ -34,7 +34,7 @@ from tiphys.install.existing import Existing
 CHECK = "upgrade"
 _RELEASE = (0, 10)
 _FORMER_DEFAULT = "ghcr.io/tiphys/step"
-_REMOVED_SETTING = "mysql-tls-verify"
+_OBSOLETE_KEY = "mysql-tls-verify"
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _NEW_DEFAULTS = {
     "deploy-cluster": "a new cluster forbids drills and gets backups; for a test cluster, set drills=allowed",
@@ -85,8 +85,8 @@ def _image(upgrade: _Upgrade) -> Iterator[Finding]:
 
 def _values(upgrade: _Upgrade) -> Iterator[Finding]:
     settings = (upgrade.found.settings or {}).get("data") or {}
-    if upgrade.found.helm_release and _REMOVED_SETTING in settings:
-        text = f"the new chart refuses settings.{_REMOVED_SETTING}, because certificates are always verified"
+    if upgrade.found.helm_release and _OBSOLETE_KEY in settings:
+        text = f"the new chart refuses settings.{_OBSOLETE_KEY}, because certificates are always verified"
         yield Finding(CHECK, WARNING, text, ("remove it from the chart's values",))
 
 
