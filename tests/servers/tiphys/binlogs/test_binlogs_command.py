@@ -175,6 +175,7 @@ def test_encrypted_archive_is_read_with_key_from_environment_or_secret(shop, kub
     assert mysqlbinlog_counts(tmp_path) == {(gtid, "insert"): 1}
     assert {path.stat().st_mode & 0o777 for path in tmp_path.iterdir()} == {0o600}
     assert "is not empty" in run(shop, "binlogs export", "--to", tmp_path, code=1)
+    kube.delete("secrets", "tiphys-backup-key")
 
 
 @pytest.mark.variation
