@@ -12,6 +12,9 @@ from pathlib import Path
 
 import click
 
+from steps.backups.comparison.members.compare import compare, online_members
+from steps.backups.comparison.members.findings import EQUAL, MAX_LINES, State
+from steps.backups.comparison.members.tables import Table, list_tables
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.sealed_report import SEALED, SEALED_HELP, how_to_open, must_seal, seal_files
@@ -32,9 +35,6 @@ from steps.core.outputs import outputs_folder
 from steps.core.parameters import OBJECT_NAME
 from steps.core.rate_limit import RateLimiter
 from steps.core.text import DRY_RUN, counted
-from steps.runbooks.compare_members.compare import compare, online_members
-from steps.runbooks.compare_members.findings import EQUAL, MAX_LINES, State
-from steps.runbooks.compare_members.tables import Table, list_tables
 
 PROGRESS = "tiphys.dev/comparison-progress"
 """Annotation of the InnoDBCluster from which a retry of the same run continues."""

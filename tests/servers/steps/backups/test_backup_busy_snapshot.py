@@ -6,13 +6,13 @@ from functools import partial
 
 import pytest
 
+from steps.backups.comparison.members.views import Reader
 from steps.backups.dumping import snapshot, write_pause
 from steps.backups.dumping.applier_hold import next_gtid
 from steps.backups.dumping.snapshot import take_snapshot
 from steps.clients.mysql.connection import Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed, wait_for_gtids
-from steps.runbooks.compare_members.views import Reader
 from tests.help.backups.server import alone
 from tests.help.mysql.busy_clients import calling, create_counters, saturated, slow_commits
 from tests.help.mysql.group import ROOT

@@ -9,6 +9,7 @@ from uuid import UUID
 
 import pytest
 
+from steps.backups.comparison.members import compare, tables, views
 from steps.backups.dumping.applier_hold import applier_hold, next_gtid
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
@@ -16,7 +17,7 @@ from steps.cluster.model import client
 from steps.cluster.state.topology import DIFFERENT_ROWS, read_topology
 from steps.core.advice import Risk, take_offered
 from steps.core.errors import BadParameters, FoundCritical, FoundWarning
-from steps.runbooks.compare_members import compare, step, tables, views
+from steps.runbooks.compare_members import step
 from tests.help.cluster.group_cluster import kube, place, run
 from tests.help.killing import Killed
 from tests.help.mysql.busy_clients import create_counters, saturated, writing

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from steps.backups.comparison.members.findings import MAX_LINES, State, group_members, minority_of
+from steps.backups.comparison.members.tables import differing_runs
 from steps.backups.dumping.applier_hold import next_gtid
 from steps.clients.mysql.gtid import Gtid, GtidSet
-from steps.runbooks.compare_members.findings import MAX_LINES, State, group_members, minority_of
-from steps.runbooks.compare_members.tables import differing_runs
 
 PODS = ["demo-0", "demo-1", "demo-2"]
 

@@ -18,6 +18,8 @@ from steps.backups.comparison.checksums import (
     row_hash_sql,
 )
 from steps.backups.comparison.definitions import describe_difference, normalize, read_collations
+from steps.backups.comparison.members.findings import MAX_TABLE_LINES, Groups, State, group_members, minority_of
+from steps.backups.comparison.members.views import Views
 from steps.backups.dump_format.columns import COLUMN_PARTS, Column, as_text, parse_columns, primary_key_of
 from steps.backups.dump_format.ddl_reader import Statement
 from steps.backups.dump_format.key_ranges import KeyRange, Value, can_split_by, literal, parse_value, value_sql
@@ -30,8 +32,6 @@ from steps.core.log import Progress, log
 from steps.core.polling import now
 from steps.core.rate_limit import RateLimiter
 from steps.core.text import counted
-from steps.runbooks.compare_members.findings import MAX_TABLE_LINES, Groups, State, group_members, minority_of
-from steps.runbooks.compare_members.views import Views
 
 BATCH_SECONDS = 20.0
 """Age at which the read views are replaced, so that InnoDB can purge old row versions."""

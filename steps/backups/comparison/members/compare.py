@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from steps.backups.comparison.members.findings import State
+from steps.backups.comparison.members.tables import Batch
+from steps.backups.comparison.members.views import open_views
 from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Credentials, query
 from steps.clients.mysql.gtid import GtidSet
@@ -13,9 +16,6 @@ from steps.core.errors import Temporary
 from steps.core.log import Progress, log
 from steps.core.polling import poll
 from steps.core.rate_limit import RateLimiter
-from steps.runbooks.compare_members.findings import State
-from steps.runbooks.compare_members.tables import Batch
-from steps.runbooks.compare_members.views import open_views
 
 RETRY_SECONDS = 300
 """Time without progress after which the step fails."""

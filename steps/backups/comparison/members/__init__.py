@@ -1,0 +1,1 @@
+"""Compares the tables of a group's members at the same GTID set."""
