@@ -14,8 +14,8 @@ DESCRIPTION = """\
 Deletes the volume claim and the pod of one secondary, and clones the primary into the new server. The run succeeds when
 the server has that clone, is ONLINE, is in the cluster metadata and agrees with the primary's recent transactions.
 
-It refuses the primary, and any risk to the quorum. It also refuses a member that differs from the primary, that
-has transactions that the group lacks, or that does not respond, unless `accept` names that loss. A production cluster
+It refuses the primary, and any risk to the quorum. It also refuses a member whose rows or transactions differ from the
+primary's, that cannot be compared, or that does not respond, unless `accept` names that loss. A production cluster
 needs an approval. `dry-run` shows the plan.
 """
 

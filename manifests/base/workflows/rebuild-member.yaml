@@ -8,8 +8,8 @@ metadata:
       Deletes the volume claim and the pod of one secondary, and clones the primary into the new server. The run succeeds when
       the server has that clone, is ONLINE, is in the cluster metadata and agrees with the primary's recent transactions.
 
-      It refuses the primary, and any risk to the quorum. It also refuses a member that differs from the primary, that
-      has transactions that the group lacks, or that does not respond, unless `accept` names that loss. A production cluster
+      It refuses the primary, and any risk to the quorum. It also refuses a member whose rows or transactions differ from the
+      primary's, that cannot be compared, or that does not respond, unless `accept` names that loss. A production cluster
       needs an approval. `dry-run` shows the plan.
     workflows.argoproj.io/description: Replaces a secondary with a new server.
     workflows.argoproj.io/title: Rebuild member
@@ -25,7 +25,7 @@ spec:
       - name: member
         description: Pod of the member to rebuild, or its ordinal, such as 2.
       - name: accept
-        description: 'Losses to accept, separated by commas. errant-transactions: discard the member''s transactions that the group lacks. divergence: discard rows and transactions that differ from the primary''s, and take other members with such transactions out of the group. unreachable: delete the data of a member that does not respond, without checking it. newer-data: go on although most servers do not respond and may be ahead of the group, as after repair-cluster.'
+        description: 'Losses to accept, separated by commas. errant-transactions: discard the member''s transactions that the group lacks. divergence: discard rows and transactions that differ from the primary''s, and take other members with such transactions out of the group. uncompared: do not compare the member''s rows with the primary''s, as is also the case with divergence. unreachable: delete the data of a member that does not respond, without checking it. newer-data: go on although most servers do not respond and may be ahead of the group, as after repair-cluster.'
         value: ''
       - name: dry-run
         description: Show the plan without changing anything. Fails if the real run would be refused.

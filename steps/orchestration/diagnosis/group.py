@@ -10,6 +10,7 @@ from steps.cluster.model.unconfigured import ADDED
 from steps.cluster.operations.repair import fence
 from steps.cluster.operations.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan, replaced, unfenced
 from steps.cluster.operations.repair.state import Survey
+from steps.cluster.operations.switching.rules import UNCOMPARED
 from steps.cluster.state.facts.outage import OVERDUE_MINUTES
 from steps.cluster.state.topology import RECOVERING
 from steps.core.advice import Advice, Risk, check_cluster, manual
@@ -154,7 +155,8 @@ def with_completion(
 def rebuild_advice(cluster: str, outsider: Outsider) -> Advice:
     pod = outsider.pod
     reason = f"{pod} is not in the group: {outsider.reason}. A rebuild loses any rows that only {pod} has."
-    return submit("rebuild-member", reason, Risk.DATA_LOSS, cluster=cluster, member=pod, accept=outsider.accept or None)
+    accept = outsider.accept or UNCOMPARED  # The rows of a server that has fallen behind cannot be compared.
+    return submit("rebuild-member", reason, Risk.DATA_LOSS, cluster=cluster, member=pod, accept=accept)
 
 
 def _wait_or_bring_back(survey: Survey, pods: list[str], resources: Resources, namespace: str) -> list[Advice]:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from steps.clients.mysql.gtid import GtidSet, describe_gtids
 from steps.cluster.model.options import accepted_findings
 from steps.cluster.model.spec.innodbcluster import pod_name
+from steps.cluster.operations.switching.rules import UNCOMPARED
 from steps.cluster.state.divergence import MemberComparison
 from steps.cluster.state.facts.outage import Outage
 from steps.cluster.state.topology import Member, Topology
@@ -21,7 +22,7 @@ NAME = "rebuild-member"
 
 ERRANT, DIVERGENCE, UNREACHABLE = "errant-transactions", "divergence", "unreachable"
 NEWER_DATA = "newer-data"
-ACCEPTABLE = (ERRANT, DIVERGENCE, UNREACHABLE, NEWER_DATA)
+ACCEPTABLE = (ERRANT, DIVERGENCE, UNREACHABLE, NEWER_DATA, UNCOMPARED)
 """Valid values of the `accept` parameter. Each one permits losing data that the group lacks."""
 
 
@@ -42,6 +43,8 @@ class Facts:
         own_comparison: Result of comparing the member with the primary.
         outage: The reasons why the operator cannot restore the group, if it has no quorum.
         diverged: Other ONLINE pods whose recent transactions differ from the primary's.
+        uncompared: Reason why the member responds but cannot be compared with the primary, or empty.
+        compares_rows: Whether the member's rows are compared with the primary's before the deletion.
     """
 
     topology: Topology
@@ -57,6 +60,8 @@ class Facts:
     own_comparison: MemberComparison = field(default_factory=MemberComparison)
     outage: Outage = field(default_factory=Outage)
     diverged: Collection[str] = ()
+    uncompared: str = ""
+    compares_rows: bool = False
 
     @property
     def donor(self) -> str:
@@ -149,6 +154,8 @@ def losses(facts: Facts) -> dict[str, str]:
             f"it is unknown whether {facts.pod} has transactions that the group lacks, because it does not respond "
             f"({facts.silence})"
         )
+    if facts.uncompared and not found:  # Each other loss already gives up the member's own data.
+        found[UNCOMPARED] = f"it is unknown whether {facts.pod} has rows that the primary lacks ({facts.uncompared})"
     return found
 
 
@@ -177,7 +184,10 @@ def describe_plan(facts: Facts, *, dry_run: bool) -> str:
         lines.append(f"other members: {facts.donor_comparison.summary()}")
     discarded = [f"accepted loss: {loss}" for loss in losses(facts).values()]
     lines += discarded or [f"{pod} has no GTID that the group lacks"]
-    lines.append(f"warning: rows that were written only on {pod} with sql_log_bin=0 are lost")
+    if facts.compares_rows:
+        lines.append(f"first, all rows of {pod} are compared with the primary's, and a difference stops the run")
+    else:
+        lines.append(f"warning: rows that were written only on {pod} with sql_log_bin=0 are lost")
     if facts.unsound:
         lines.append(f"warning: {_describe_unsound(facts)}")
     if facts.own_comparison.skipped:

@@ -27,6 +27,7 @@ from steps.orchestration.frame.change import Change, Decision, Plan
 from steps.runbooks.rebuild_member import plan as rules
 from steps.runbooks.rebuild_member import result, survey, volume
 from steps.runbooks.rebuild_member.clone import Clone
+from steps.runbooks.rebuild_member.rows import with_rows
 from steps.runbooks.rebuild_member.runbook import RUNBOOK
 
 MEMBER = Text("a pod name or an ordinal", "a-z0-9.-", 253, first="a-z0-9", last="a-z0-9", example="orders-db-2")
@@ -54,6 +55,7 @@ accept_option = option(
     help="Losses to accept, separated by commas. errant-transactions: discard the member's transactions that the "
     "group lacks. divergence: discard rows and transactions that differ from the primary's, and take other members "
     "with such transactions out of the group. "
+    "uncompared: do not compare the member's rows with the primary's, as is also the case with divergence. "
     "unreachable: delete the data of a member that does not respond, without checking it. "
     "newer-data: go on although most servers do not respond and may be ahead of the group, as after repair-cluster.",
 )
@@ -149,6 +151,7 @@ class _Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
                 refusals=list(facts.obstacles),
             )
         facts = survey.with_comparisons(self.kube, facts, self.credentials)
+        facts = survey.with_row_check(self.kube, facts, self.credentials, self.accepted)
         return Plan(
             found=_Found(pod=pod, facts=facts),
             text=f"This would {rules.describe_plan(facts, dry_run=False)}",
@@ -255,11 +258,14 @@ class _Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
         """Repeat the checks under the lock, because the group may have changed during the slow comparison."""
         earlier = found.facts
         assert earlier is not None
+        if earlier.compares_rows:  # This can take hours, so it is not part of the plan.
+            earlier = with_rows(self.kube, earlier, self.credentials)
         facts = replace(
             self._read_facts(found.pod),
             donor_comparison=earlier.donor_comparison,
             own_comparison=earlier.own_comparison,
             diverged=earlier.diverged,
+            uncompared=earlier.uncompared,
         )
         if reasons := rules.refusals(facts, self.accepted, self.planned):
             raise self.refusal(Plan(found=replace(found, facts=facts), refusals=reasons), None)

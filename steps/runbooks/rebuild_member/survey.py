@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 
@@ -9,23 +10,24 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
-from steps.clients.mysql.held_gtids import held_gtids
+from steps.clients.mysql.held_gtids import ANSWER_SECONDS, held_gtids
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.locks.record import ClusterLock, read_annotation
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.unconfigured import REBUILT, unconfigured_servers
 from steps.cluster.operations.creation.old_volumes import claim_of
+from steps.cluster.operations.switching.rules import UNCOMPARED
 from steps.cluster.state.divergence import MemberComparison, as_member, compare_members
 from steps.cluster.state.facts.outage import read_outage
 from steps.cluster.state.facts.read_facts import beyond_primary
 from steps.cluster.state.member_progress import read_progress
 from steps.cluster.state.operator.accounts import operator_login
-from steps.cluster.state.topology import DifferentRows, Member, Topology, server_addresses
+from steps.cluster.state.topology import DifferentRows, Member, Topology, executed_gtids, server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from steps.core.errors import StepError
 from steps.runbooks.rebuild_member import volume
-from steps.runbooks.rebuild_member.plan import Facts, donors
+from steps.runbooks.rebuild_member.plan import DIVERGENCE, Facts, donors, losses
 
 
 def read_facts(
@@ -92,6 +94,24 @@ def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Fact
     if pod in DifferentRows.of(kube.cluster(topology.cluster)).pods(topology):
         own = replace(own, differences=[*own.differences, "compare-members found different rows"])
     return replace(facts, own_comparison=own)
+
+
+def with_row_check(kube: Kube, facts: Facts, credentials: Credentials, accepted: Collection[str]) -> Facts:
+    """Return `facts` with the decision to compare the member's rows, or with the reason why that is impossible."""
+    topology, pod, primary = facts.topology, facts.pod, facts.topology.primary
+    is_online = pod in topology.online_pods
+    is_given_up = any(name in (DIVERGENCE, UNCOMPARED) or not is_online for name in accepted)
+    was_checked = unconfigured_servers(kube.cluster(topology.cluster)).get(pod) == REBUILT  # By an unfinished rebuild.
+    if is_given_up or was_checked or losses(facts) or primary is None or primary.pod == pod:
+        return facts
+    if failures := facts.own_comparison.failures:
+        return replace(facts, uncompared=f"the comparison failed on {failures[0]}")
+    if not is_online:
+        server = as_member(topology, kube.servers(topology.cluster), pod)
+        wanted = GtidSet.parse(executed_gtids(primary.address, primary.pod, credentials, ANSWER_SECONDS))
+        if wanted - GtidSet.parse(executed_gtids(server.address, pod, credentials, ANSWER_SECONDS)):
+            return replace(facts, uncompared="it is not ONLINE and lacks transactions, so its rows cannot be compared")
+    return replace(facts, compares_rows=True)
 
 
 def is_still_cloning(kube: Kube, facts: Facts, credentials: Credentials) -> bool:

@@ -89,7 +89,7 @@ def test_outage_with_a_damaged_member_lasts_until_someone_repairs_it(platform: P
     roles = {name_of(pod): pod["metadata"]["labels"].get(LABEL_ROLE) for pod in kube.servers(NAME)}
     assert roles == {PODS[0]: "SECONDARY", SEED: "PRIMARY", DAMAGED: None}
 
-    platform.succeeds("rebuild-member", cluster=NAME, member=DAMAGED)
+    platform.succeeds("rebuild-member", cluster=NAME, member=DAMAGED, accept="uncompared")
     wait_until_healthy(platform, NAME)
 
 

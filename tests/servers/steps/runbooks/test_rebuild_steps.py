@@ -2,6 +2,7 @@
 
 import signal
 from contextlib import contextmanager, suppress
+from unittest.mock import Mock
 
 import pytest
 
@@ -14,13 +15,13 @@ from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
 from steps.cluster.model.unconfigured import REBUILT, unconfigured_annotation, unconfigured_servers
 from steps.cluster.operations.creation import cloned_servers
-from steps.cluster.state import member_progress
+from steps.cluster.state import divergence, member_progress
 from steps.cluster.state.facts import read_facts
-from steps.core.errors import Refused, StepError, TimedOut, VerdictFail
+from steps.core.errors import Refused, StepError, Temporary, TimedOut, VerdictFail
 from steps.orchestration.inspection.examine import examine
 from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.reap.step import reap
-from steps.runbooks.rebuild_member import survey, volume
+from steps.runbooks.rebuild_member import rows, survey, volume
 from steps.runbooks.rebuild_member.clone import Clone
 from steps.runbooks.rebuild_member.step import rebuild_member, rebuild_preflight
 from steps.runbooks.scale_cluster import step as scale_step
@@ -29,7 +30,7 @@ from tests.help.cluster.approval import approve
 from tests.help.cluster.group_cluster import READY, make_cluster
 from tests.help.killing import Killed
 from tests.help.local.apiserver import object_of
-from tests.help.mysql.divergence import catch_up, commit_empty, insert, next_gtid, on_secondary, shop, stopped
+from tests.help.mysql.divergence import catch_up, commit_empty, insert, next_gtid, on_secondary, purge, shop, stopped
 from tests.help.mysql.group import FORGET, GROUP, REGISTER, THREE
 from tests.help.workflows.roles import may
 
@@ -56,6 +57,7 @@ def fresh(kube, group, shop, monkeypatch):
     cluster_lock.release(kube, "demo", "rebuild-1")
     cluster_lock.release(kube, "demo", "failed-1")
     kube.label("innodbclusters", "demo", {"tiphys.dev/environment": None})
+    kube.annotate("innodbclusters", "demo", {unconfigured_annotation(POD): None})
     replace_volume(kube)
     catch_up(group)
 
@@ -503,3 +505,45 @@ def test_scaling_down_refuses_a_server_with_errant_transactions(group, applied):
         finally:
             sql(group[0], *commit_empty(gtid))
     assert applied == []
+
+
+def test_unlogged_row_stops_the_rebuild_until_its_loss_is_accepted(kube, group):
+    on_secondary(group[2], "SET sql_log_bin = 0", insert())
+    plan = preflight()
+    with pytest.raises(Refused, match=r"their rows differ in shop\.t.*accept=divergence") as refused:
+        rebuild(plan)
+    assert deleted(kube) == [] and not is_locked(kube)
+    backup, again = refused.value.advice
+    assert backup.parameters["server"] == POD
+    with pytest.raises(TimedOut):
+        rebuild(plan, accept=again.parameters["accept"])
+    assert deleted(kube) == [CLAIM, POD]
+
+
+@pytest.mark.variation
+def test_member_outside_the_group_is_compared_until_it_falls_behind(kube, group):
+    with stopped(group, 2):
+        on_secondary(group[2], "SET sql_log_bin = 0", "INSERT INTO shop.t (id) VALUES (999)")
+        with pytest.raises(Refused, match="their rows differ"):
+            rebuild(preflight())
+        sql(group[0], insert())
+        with pytest.raises(Refused, match=r"rows cannot be compared.*accept=uncompared"):
+            preflight()
+        assert preflight(accept="unreachable").go
+        with pytest.raises(TimedOut):
+            rebuild(preflight(accept="uncompared"), accept="uncompared")
+    assert deleted(kube) == [CLAIM, POD]
+
+
+@pytest.mark.variation
+def test_comparison_that_fails_is_refused_but_purged_logs_are_not(kube, group, monkeypatch):
+    plan = preflight()
+    for module, name in ((divergence, "read_recent_commits"), (rows, "compare")):
+        with monkeypatch.context() as patch:
+            patch.setattr(module, name, Mock(side_effect=Temporary("no answer")))
+            with pytest.raises(Refused, match=r"no answer.*accept=uncompared"):
+                rebuild(plan)
+    assert deleted(kube) == []
+    purge(group[2])
+    with pytest.raises(TimedOut):
+        rebuild(preflight())
