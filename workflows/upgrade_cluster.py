@@ -5,6 +5,7 @@ from __future__ import annotations
 from hera.workflows import Steps, WorkflowTemplate
 
 from steps.orchestration.rollback.step import roll_back_run
+from steps.runbooks.backup.options import DEFAULT_KEEP_DAYS
 from steps.runbooks.backup.release import release_donor
 from steps.runbooks.backup.step import backup
 from steps.runbooks.upgrade_cluster.runbook import RUNBOOK
@@ -57,6 +58,7 @@ def build() -> WorkflowTemplate:
             # Back up the whole cluster, whatever its schedule excludes, because a rollback may need the backup.
             backup_defaults = {each.name: each.default or "" for each in backup.parameters if each.name != "cluster"}
             values = backup_defaults | {"method": output_of(check_upgrade, "backup-method")}
+            values |= {"keep-days": str(DEFAULT_KEEP_DAYS), "note": "before {{workflow.name}}"}
             call(backup, backup_container, when=f"{PROCEEDS} && {NEEDS_BACKUP}", values=values)
             call(upgrade_cluster, upgrade_container, when=PROCEEDS)
         undo = container(roll_back_run, timeout=f"{RUNBOOK.rollback_seconds // 60}m")

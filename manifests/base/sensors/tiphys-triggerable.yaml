@@ -14,6 +14,7 @@ data:
     {"name": "rate-limit", "default": "0", "kind": "number", "minimum": 0}
     {"name": "lock-timeout", "default": "30", "kind": "integer", "minimum": 0, "maximum": 3600}
     {"name": "memory", "default": "", "kind": "integer", "minimum": 144}
+    {"name": "keep-days", "default": "", "kind": "integer", "minimum": 0, "maximum": 36500}
   check-cluster: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "fail-on", "default": "critical", "enum": ["critical", "warning", "never"], "kind": "enum"}

@@ -73,10 +73,10 @@ spec:
         description: With differential=true, take a new base if the last one has this age. 0 takes one now.
         value: "7"
       - name: keep-days
-        description: Keep the backup for this many days, whatever the retention rules say. With 0, only those rules apply.
-        value: "0"
+        description: Keep the backup for this many days, whatever the retention rules say. With 0, only those rules apply. If empty, it is 30, or 0 for a scheduled backup.
+        value: ''
       - name: note
-        description: With keep-days, why the backup is kept. Lists show this text.
+        description: Why the backup is kept. Lists show this text.
         value: ''
   artifactGC:
     strategy: Never
@@ -730,7 +730,7 @@ spec:
           - name: base-age-days
             value: "7"
           - name: keep-days
-            value: "0"
+            value: ''
           - name: note
             value: ''
       outputs:

@@ -14,6 +14,8 @@ from steps.core.errors import BadParameters
 from steps.core.parameters import OBJECT_NAME
 from steps.runbooks.backup.base_choice import BASE_AGE_DAYS
 
+DEFAULT_KEEP_DAYS = 30
+
 
 @dataclass(frozen=True, kw_only=True)
 class BackupOptions(TargetOptions):
@@ -80,17 +82,18 @@ class BackupOptions(TargetOptions):
         default=BASE_AGE_DAYS,
         help="With differential=true, take a new base if the last one has this age. 0 takes one now.",
     )
-    keep_days: int = option_field(
+    keep_days: int | None = option_field(
         type=click.IntRange(0, 36500),
-        default=0,
-        help="Keep the backup for this many days, whatever the retention rules say. With 0, only those rules apply.",
+        default=None,
+        help="Keep the backup for this many days, whatever the retention rules say. With 0, only those rules apply. "
+        f"If empty, it is {DEFAULT_KEEP_DAYS}, or 0 for a scheduled backup.",
     )
-    note: str | None = option_field(default=None, help="With keep-days, why the backup is kept. Lists show this text.")
+    note: str | None = option_field(default=None, help="Why the backup is kept. Lists show this text.")
 
     def check(self) -> None:
         """Raise BadParameters if the options conflict."""
-        if self.note and not self.keep_days:
-            raise BadParameters("note says why a backup is kept, so it needs keep-days. Set that too, or omit note.")
+        if self.note and self.keep_days == 0:
+            raise BadParameters("note says why a backup is kept, but keep-days is 0. Omit one of them.")
         if self.method == "operator" and (self.server or self.rate_limit):
             raise BadParameters(
                 "method=operator does not support server or rate-limit, because the operator controls the dump. Omit "

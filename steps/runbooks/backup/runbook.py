@@ -7,7 +7,7 @@ RUNBOOK = Declaration(
     lock=BACKUP,
     account="tiphys-backups",
     # With `include`, `exclude` or `allow-diverged`, a caller could make an empty or diverged backup the newest.
-    webhook=("cluster", "parallel", "method", "server", "rate-limit", "lock-timeout", "memory"),
+    webhook=("cluster", "parallel", "method", "server", "rate-limit", "lock-timeout", "memory", "keep-days"),
     on_standby=True,
 )
 

@@ -8,7 +8,6 @@ from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
-from steps.backups.catalog.keep import keep_backup
 from steps.backups.dump_format.manifest import PHYSICAL, Manifest
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.encryption import Keyring
@@ -42,6 +41,7 @@ from steps.core.termination import fail_on_sigterm
 from steps.core.text import format_bytes, join_names
 from steps.runbooks.backup.base_choice import describe_choice
 from steps.runbooks.backup.job import BackupJob, back_up
+from steps.runbooks.backup.keeping import days_to_keep, keep_new_backup
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.options import BackupOptions
 from steps.runbooks.backup.physical import require_key
@@ -90,6 +90,7 @@ def backup(options: BackupOptions) -> BackupOutputs:
     kube = client.connect(namespace)
     record_key(kube, keyring)
     resource = kube.cluster(cluster)
+    keep_days = days_to_keep(kube, options)
     credentials = root_credentials(kube, resource)
     cluster_spec = SourceSpec.of(with_declared(kube, resource)).to_json()
     topology = read_topology(kube, cluster, credentials=credentials)
@@ -114,7 +115,7 @@ def backup(options: BackupOptions) -> BackupOutputs:
                 parallel=options.parallel,
                 cluster_spec=cluster_spec,
             )
-            _keep_if_requested(bucket, manifest.name, options)
+            keep_new_backup(bucket, manifest.name, keep_days, options)
             return _outputs(manifest, seconds)
         selection = Selection(split_patterns(options.include), split_patterns(options.exclude), (credentials.user,))
         selection = replace(selection, operator_accounts=names_in_secrets(kube, cluster))
@@ -140,7 +141,7 @@ def backup(options: BackupOptions) -> BackupOutputs:
         )
         with fail_on_sigterm() if job.physical else nullcontext():
             manifest, seconds = back_up(job)
-        _keep_if_requested(bucket, manifest.name, options)
+        keep_new_backup(bucket, manifest.name, keep_days, options)
     except DonorNeeded as error:
         # Delay the retry, which could otherwise occupy the donor again before the other server has cloned it.
         log("backup-yielded", reason=str(error), next="wait until all members are ONLINE")
@@ -162,12 +163,6 @@ def backup(options: BackupOptions) -> BackupOutputs:
         except StepError as error:
             log("warning-given", message=f"The backup is complete, but it may be advised again: {error}")
     return _outputs(manifest, seconds)
-
-
-def _keep_if_requested(bucket: Bucket, name: str, options: BackupOptions) -> None:
-    if options.keep_days:
-        keep = keep_backup(bucket, name, options.namespace, options.keep_days, options.note or "")
-        log("backup-kept", backup=name, because=[str(keep)])
 
 
 def _readable_members(

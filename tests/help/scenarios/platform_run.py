@@ -111,10 +111,13 @@ class Platform:
     def submit(self, template: str, **parameters: object) -> str:
         """Submit a template and return the run's name without waiting.
 
-        A new cluster gets `FOR_TESTS`. To get the product's defaults, set those parameters to `keep`.
+        A new cluster gets `FOR_TESTS`. To get the product's defaults, set those parameters to `keep`. A backup is not
+        kept, unless `keep_days` is given, possibly as an empty string.
         """
         if template == "deploy-cluster" and self._is_new(parameters.get("cluster")):
             parameters = FOR_TESTS | parameters
+        if template == "backup":
+            parameters = {"keep_days": 0} | parameters  # Scenarios prune their backups at once.
         return self._start(["submit", template], parameters)
 
     def _is_new(self, cluster: object) -> bool:

@@ -1472,9 +1472,9 @@ spec:
                 - name: base-age-days
                   value: "7"
                 - name: keep-days
-                  value: "0"
+                  value: "30"
                 - name: note
-                  value: ''
+                  value: before {{workflow.name}}
             template: backup
             when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true && {{steps.check-upgrade.outputs.parameters.needs-backup}} == true)'
         - - name: upgrade-cluster
