@@ -110,7 +110,7 @@ class _Found:
     facts: rules.Facts | None = None
 
 
-class _Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
+class Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
     """The rebuild of one member. The preflight passes only `options`.
 
     Args:
@@ -282,7 +282,7 @@ class _Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
 @step("rebuild-preflight", "preflight")
 def rebuild_preflight(options: RebuildPreflightOptions) -> RebuildPreflightOutputs:
     """Check that a member can be rebuilt safely, and show the plan. A dry run ends after this step."""
-    rebuild = _Rebuild(options)
+    rebuild = Rebuild(options)
     outputs = rebuild.preflight(rebuild.preflight_outputs)
     log("plan-made", plan=outputs.plan, dry_run=options.dry_run)
     return outputs
@@ -299,4 +299,4 @@ def rebuild_member(options: RebuildMemberOptions) -> RebuildMemberOutputs:
         planned = GtidSet.parse(options.errant_gtids or "")
     except ValueError as error:
         raise BadParameters(f"errant-gtids: {error}. Pass the output of rebuild-preflight.") from error
-    return _Rebuild(options, claim_uid=options.claim_uid, planned=planned, seconds=options.timeout_seconds).run()
+    return Rebuild(options, claim_uid=options.claim_uid, planned=planned, seconds=options.timeout_seconds).run()

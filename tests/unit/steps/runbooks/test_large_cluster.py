@@ -77,7 +77,7 @@ def rebuild_member(cluster, monkeypatch, timeout):
     monkeypatch.setattr(result.volume, "old_claim", lambda *_: None)
     monkeypatch.setattr(result, "query", lambda *_: [])
     monkeypatch.setattr(rejoin, "_apply_lag", lambda *_: "")
-    change = connected(rebuild._Rebuild(rebuild.RebuildOptions(**TARGET, member=POD), seconds=timeout), cluster)
+    change = connected(rebuild.Rebuild(rebuild.RebuildOptions(**TARGET, member=POD), seconds=timeout), cluster)
     change.held = Mock(lock=Mock(previous_state={"donor": "demo-0"}))
     change.apply(rebuild._Found(pod=POD, is_deleted=True))
 
