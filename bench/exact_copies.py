@@ -53,7 +53,7 @@ bucket, started = Bucket.from_environment(connections=20), time.monotonic()
 if action != "load":
     topology = alone(address, f"b{time.time_ns()}")
     is_exact = action == "dump"
-    job = BackupJob(topology, ROOT, bucket, "tiphys", Selection(("b",)), 4, exact_json=is_exact, uses_blake3=True)
+    job = BackupJob(topology, ROOT, bucket, "tiphys", Selection(("b",)), 4, exact_json=is_exact)
     name = back_up(job)[0].name
 else:
     target = Target(address, ROOT, **({"sort_room": lambda: int(room)} if room else {}))

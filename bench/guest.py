@@ -93,7 +93,6 @@ class Site:
             physical=kind != "dump",
             differential=kind in ("base", "differential"),
             base_age_days=0 if kind == "base" else 7,
-            uses_blake3=True,
         )
         manifest, _ = back_up(job)
         return "base" if manifest.is_base else kind

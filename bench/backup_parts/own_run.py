@@ -32,12 +32,9 @@ def main(address: str, schema: str, name: str = "") -> None:
     if name:
         restore_from(S3Source(bucket, backup_prefix(name)), Target(address, ROOT), name=name, only=[schema])
     else:
-        as_in_the_step = {"uses_blake3": True} if hasattr(BackupJob, "uses_blake3") else {}
         selection = Selection((schema,), exclude_users=("*",))
         keyring = Keyring.read(os.environ)
-        manifest, _ = back_up(
-            BackupJob(topology, ROOT, bucket, "tiphys", selection, 4, keyring=keyring, **as_in_the_step)
-        )
+        manifest, _ = back_up(BackupJob(topology, ROOT, bucket, "tiphys", selection, 4, keyring=keyring))
         name = manifest.name
     seconds, cpu_seconds = time.monotonic() - started, time.process_time() - cpu_before
     peak_mib = int(re.findall(r"VmHWM:\s+(\d+)", Path("/proc/self/status").read_text())[0]) // 1024

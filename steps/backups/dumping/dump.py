@@ -73,7 +73,6 @@ class DumpOptions:
         diverged: Whether the cluster's members have different data.
         disabled_events: Events that the application has disabled.
         exact_json: Whether to record the types of the values in JSON documents.
-        uses_blake3: Whether the rows are hashed with BLAKE3 instead of SHA-256.
     """
 
     name: str
@@ -95,7 +94,6 @@ class DumpOptions:
     exact_json: bool = True
     with_rows: bool = True
     freshness: Freshness = field(default_factory=Freshness)
-    uses_blake3: bool = False
 
 
 def write_backup(bucket: Bucket, moment: Snapshot, order: DumpOptions) -> Manifest:
@@ -142,7 +140,7 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
     log("tables-found", tables=sum(len(s.tables) for s in catalog), rows_about=total, bytes_about=data)
     with progress(f"backup {order.name}", total, "rows") as bar:
         cipher = Cipher.new(order.keyring, order.name) if sealed and order.keyring else None
-        writer = BackupWriter(bucket, prefix, bar.advance, cipher, order.uses_blake3)
+        writer = BackupWriter(bucket, prefix, bar.advance, cipher)
         try:
             if sealed:
                 # Reserve the backup's name, because a cluster in another namespace may generate the same name.

@@ -41,7 +41,6 @@ class BackupWriter:
         prefix: Key prefix of the backup, including the trailing slash.
         advance: Progress callback that receives the number of rows written.
         cipher: Cipher for all files, or None for an unencrypted backup.
-        uses_blake3: Whether the rows are hashed with BLAKE3 instead of SHA-256.
 
     Attributes:
         files: Manifest entries of the completed and the queued files, by name.
@@ -53,11 +52,9 @@ class BackupWriter:
         prefix: str,
         advance: Callable[[int], None],
         cipher: Cipher | None = None,
-        uses_blake3: bool = False,
     ) -> None:
         self.bucket, self.prefix, self.files = bucket, prefix, dict[str, File]()
         self.cipher = cipher
-        self.uses_blake3 = uses_blake3
         self._advance, self._ending = advance, False
         self._marker = ""
         self._lock = threading.Lock()
@@ -225,7 +222,7 @@ class _ChunkStream:
         self.rows = 0
         self.whole = True
         self._is_streaming = False
-        self._row_hash = RowHash(uses_blake3=writer.uses_blake3)
+        self._row_hash = RowHash(uses_blake3=True)
         self._compressor = zstandard.ZstdCompressor(level=COMPRESSION_LEVEL).compressobj()
 
     @property

@@ -61,7 +61,6 @@ class BackupJob:
         exact_json: Whether a dump records the types of the values in JSON documents.
         differential: Whether a physical backup is a differential or a new base.
         base_age_days: The age at which a base is replaced.
-        uses_blake3: Whether a dump hashes its rows with BLAKE3. The default suits callers that read `data_sha256`.
     """
 
     topology: Topology
@@ -82,7 +81,6 @@ class BackupJob:
     exact_json: bool = True
     differential: bool = False
     base_age_days: int = BASE_AGE_DAYS
-    uses_blake3: bool = False
 
 
 def back_up(job: BackupJob) -> tuple[Manifest, float]:
@@ -224,7 +222,6 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
         diverged=job.diverged,
         disabled_events=frozenset(statuses) - events,
         exact_json=job.exact_json,
-        uses_blake3=job.uses_blake3,
     )
     with (
         # Hold a lease on the backup. Without one, prune-backups deletes an unfinished backup after a day of no writes.

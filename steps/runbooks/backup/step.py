@@ -137,7 +137,6 @@ def backup(options: BackupOptions) -> BackupOutputs:
             exact_json=options.exact_json,
             differential=options.differential and not diverged,
             base_age_days=options.base_age_days,
-            uses_blake3=True,
         )
         with fail_on_sigterm() if job.physical else nullcontext():
             manifest, seconds = back_up(job)

@@ -16,6 +16,7 @@ from typing import Any
 import mysql.connector
 import pytest
 import zstandard
+from blake3 import blake3
 
 from steps.backups.dump_format import ddl_writer, layout
 from steps.backups.dump_format.layout import backup_prefix, chunk_length
@@ -219,7 +220,7 @@ def reread_all(connection: Any, manifest: Manifest, schema: str, names: dict[str
     for name, file in manifest.files.items():
         if (chunk := layout.parse_chunk_name(name)) and file.keys is not None and chunk.base in names:
             data = b"".join(reread_chunk(connection, schema, names[chunk.base], file))
-            same[name] = hashlib.sha256(data).hexdigest() == file.data_sha256
+            same[name] = blake3(data).hexdigest() == file.data_blake3
     return same
 
 

@@ -18,6 +18,7 @@ from typing import Any
 import mysql.connector
 import pytest
 import zstandard
+from blake3 import blake3
 
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.dump_format import layout
@@ -129,10 +130,9 @@ def test_every_row_is_in_one_chunk(keyed: Manifest, bucket: Bucket, connection: 
 def test_rereading_each_chunk_by_key_range_gives_the_same_hash(keyed: Manifest, connection: Any, table: str) -> None:
     chunks = keyed.chunks(f"keyed@{table}")
     digests = [
-        hashlib.sha256(b"".join(reread_chunk(connection, "keyed", table, keyed.files[name]))).hexdigest()
-        for name in chunks
+        blake3(b"".join(reread_chunk(connection, "keyed", table, keyed.files[name]))).hexdigest() for name in chunks
     ]
-    assert digests == [keyed.files[name].data_sha256 for name in chunks]
+    assert digests == [keyed.files[name].data_blake3 for name in chunks]
 
 
 @pytest.mark.parametrize("table", ["starts", "mixed", "keyless"])
@@ -360,7 +360,7 @@ def test_row_longer_than_a_block_stays_in_one_chunk(server: Server, bucket: Buck
     assert [manifest.files[name].rows for name in names] == [len(chunk) for chunk in chunks]
     for name in names:
         again = b"".join(reread_chunk(connection, "uncut", "texts", manifest.files[name]))
-        assert hashlib.sha256(again).hexdigest() == manifest.files[name].data_sha256
+        assert blake3(again).hexdigest() == manifest.files[name].data_blake3
 
 
 def test_restrictive_global_settings_do_not_truncate_the_backup(

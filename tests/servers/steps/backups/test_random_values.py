@@ -41,7 +41,7 @@ def test_restored_values_equal_the_inserted_ones(connection, bucket, seed):
         query(connection, f"INSERT INTO {schema}.t VALUES ({number}, x'{text.encode().hex()}', x'{content.hex()}')")
     keyring = Keyring.read(KEY) if seed % 2 else None
     topology = alone(STANDALONE, unique_cluster())
-    job = BackupJob(topology, ROOT, bucket, "tiphys", Selection((schema,)), 2, keyring=keyring, uses_blake3=True)
+    job = BackupJob(topology, ROOT, bucket, "tiphys", Selection((schema,)), 2, keyring=keyring)
     name = back_up(job)[0].name
     query(connection, f"DROP SCHEMA {schema}")
 

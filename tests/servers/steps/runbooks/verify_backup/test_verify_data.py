@@ -107,7 +107,7 @@ def world(server: Server, bucket: Bucket) -> Iterator[BackedUpServer]:
             query(connection, statement)
         topology = majority_topology("demo", 1, *read_views({"demo-0": ADDRESS}, ROOT))
         selection = Selection((), (), ("root",))
-        created, _ = back_up(BackupJob(topology, ROOT, bucket, "tiphys", selection, 2, 40_000, uses_blake3=True))
+        created, _ = back_up(BackupJob(topology, ROOT, bucket, "tiphys", selection, 2, 40_000))
         questions = (
             UserQuery("orders", f"SELECT COUNT(*) FROM `{SCHEMA}`.orders", ">= 3000"),
             UserQuery("zone", "SELECT @@time_zone, @@transaction_read_only", [["+00:00", 1]]),
