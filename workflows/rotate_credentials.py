@@ -12,10 +12,10 @@ DESCRIPTION = """\
 Changes the passwords of root, the operator and the Routers in MySQL and in their Secrets. MySQL accepts the old and the
 new password during the change. Rotating `router` restarts the Routers one at a time, which closes their connections.
 
-Root's old password works until a second run with `discard-old`. If a Secret and MySQL disagree about a password, the
-run is refused unless `trust` names one side. If another tool manages the root Secret, change the password there first,
+The old passwords are then discarded, unless `keep-old` is set for root. If a Secret and MySQL disagree, the run is
+refused unless `trust` names one side. If another tool manages the root Secret, change the password there first,
 and set `trust` to `secret`. Rotating `operator` needs all members ONLINE. `dry-run` only shows the plan.
-With `secret`, it rotates an account of `create-database` in the same way as root.
+With `secret`, it rotates an account of `create-database`, and keeps its old password unless `keep-old` is false.
 """
 
 

@@ -32,6 +32,11 @@ def hash_like(stored: str, password: str) -> str:
     return _hash(stored, password, secrets.token_urlsafe(15))
 
 
+def new_hash(password: str) -> str:
+    """Return a hash of `password` in the default format of caching_sha2_password."""
+    return hash_like("$A$005$" + "x" * 63, password)
+
+
 def _hash(stored: str, password: str, salt: str) -> str:
     key = password.encode()
     if not (parts := _SHA2.fullmatch(stored)):

@@ -1,7 +1,9 @@
-"""The names, privileges and marks of the accounts and Secrets that `create-database` creates."""
+"""The names, privileges and marks of the accounts and Secrets that `create-database` and an import create."""
 
 import hashlib
+import json
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from urllib.parse import unquote
 
@@ -16,6 +18,9 @@ READ = {"SELECT", "SHOW VIEW"}
 WRITE = READ | {"INSERT", "UPDATE", "DELETE", "EXECUTE", "LOCK TABLES", "CREATE TEMPORARY TABLES"}
 DDL = {"CREATE", "ALTER", "DROP", "INDEX", "REFERENCES", "CREATE VIEW", "CREATE ROUTINE", "ALTER ROUTINE"}
 PRIVILEGES = {"owner": WRITE | DDL | {"EVENT", "TRIGGER"}, "write": WRITE, "read": READ}
+IMPORT_DEFINER = "tiphys_definer_"
+MAX_PATTERN = 64
+"""Maximum length of the name of a schema in a grant, including its backslashes."""
 _SQL = """
 SELECT CAST(host AS CHAR), user_attributes ->> '$.metadata.tiphys.database',
   user_attributes ->> '$.metadata.tiphys.secret', CAST(authentication_string AS CHAR),
@@ -41,6 +46,12 @@ def read_accounts(connection: Connection, user: str) -> list[Account]:
     return [Account(host, unquote(database or ""), secret or "", *rest) for host, database, secret, *rest in rows]
 
 
+def grant_patterns(connection: Connection, schemas: Iterable[str]) -> list[str]:
+    """Return for each schema the name in a grant that matches no other schema."""
+    [(is_literal,)] = query(connection, "SELECT @@partial_revokes")
+    return [name if is_literal else re.sub(r"([_%\\])", r"\\\1", name) for name in schemas]
+
+
 def is_secret_of(secret: Object, cluster: str, user: str) -> bool:
     return Meta(secret).annotations.get(ACCOUNT) == f"{cluster}/{user}"
 
@@ -59,6 +70,11 @@ def default_secret(cluster: str, user: str) -> str:
 def digest_secret(cluster: str, user: str) -> str:
     """Return the name of the Secret of a user whose default name is invalid or taken."""
     return f"{cluster}-{digest(user)}-db"
+
+
+def import_definer(schemas: Iterable[str]) -> tuple[str, str]:
+    """Return the user and host of the locked definer for imports into exactly these schemas."""
+    return IMPORT_DEFINER + hashlib.sha256(json.dumps(sorted(schemas)).encode()).hexdigest()[:16], "localhost"
 
 
 def digest(text: str) -> str:

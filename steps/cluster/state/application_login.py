@@ -12,7 +12,6 @@ from steps.cluster.model.application_account import (
     Account,
     default_secret,
     default_user,
-    digest,
     digest_secret,
     is_secret_of,
     read_accounts,
@@ -41,11 +40,6 @@ class ApplicationLogin:
     secret: str
     account: Account
     password: str = field(default="", repr=False)
-
-    @property
-    def other_passwords(self) -> set[str]:
-        """Digests of the account's hashes that are not of the Secret's password."""
-        return {digest(each) for each in self._hashes if not matches(each, self.password)}
 
     @property
     def is_rejected(self) -> bool:

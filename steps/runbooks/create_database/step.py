@@ -1,7 +1,6 @@
 """The `create-database` step."""
 
 import json
-import re
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from urllib.parse import quote
@@ -11,23 +10,19 @@ import click
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Connection, query, quoted, session
-from steps.clients.mysql.password_hash import hash_like, matches
-from steps.cluster.health.secret_advice import (
-    APPLICATION,
-    disagreement_advice,
-    restored_password_advice,
-    restored_passwords,
-    rotation_advice,
-)
+from steps.clients.mysql.password_hash import matches, new_hash
+from steps.cluster.health.secret_advice import APPLICATION, disagreement_advice, discard_advice
 from steps.cluster.model import options as shared
 from steps.cluster.model.application_account import (
     ACCOUNT,
+    MAX_PATTERN,
     PRIVILEGES,
     UNFINISHED,
     Account,
     default_secret,
     digest,
     digest_secret,
+    grant_patterns,
     is_secret_of,
     read_accounts,
 )
@@ -45,7 +40,6 @@ from steps.runbooks.create_database import names
 from steps.runbooks.create_database.runbook import RUNBOOK
 
 NAME = names.OneName("a MySQL name", "A-Za-z0-9_$-", 130, form="names")
-_HASH_FORMAT = "$A$005$" + "x" * 63
 _GRANTS = "SELECT grantee, table_schema, privilege_type FROM information_schema.schema_privileges"
 
 
@@ -136,10 +130,10 @@ class _CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Foun
         return _refusal(reason, submit("scale-cluster", why, cluster=self.cluster, routers=2))
 
     def _read(self, connection: Connection, database: str) -> _Found:
-        [(folds_case, is_literal)] = query(connection, "SELECT @@lower_case_table_names, @@partial_revokes")
+        [(folds_case,)] = query(connection, "SELECT @@lower_case_table_names")
         if folds_case:
             database = database.lower()
-        pattern = database if is_literal else re.sub(r"([_%\\])", r"\\\1", database)
+        (pattern,) = grant_patterns(connection, [database])
         user = names.user_name(self.options.user, database, self.options.access)
         similar = [name for (name,) in query(connection, "SHOW DATABASES") if name.lower() == database.lower()]
         accounts = read_accounts(connection, user)
@@ -208,8 +202,6 @@ class _CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Foun
             return _refusal(f"the account or the password of Secret {secret} no longer exists", advice)
         if is_stale:
             ways = disagreement_advice(namespace, self.resource, APPLICATION + secret)
-            if digest(account.hash) in restored_passwords(self.resource):
-                ways = restored_password_advice(self.resource, APPLICATION + secret, has_old=account.has_old)
             return _refusal(f"Secret {secret} and MySQL disagree about the password of {user}", *ways)
         if account.has_old and not found.in_sync:
             command = sql_command(namespace, primary, f"ALTER USER {quoted(user)}@`%` DISCARD OLD PASSWORD")
@@ -253,7 +245,7 @@ class _CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Foun
                 sql = f"{verb} USER %s@'%' IDENTIFIED WITH caching_sha2_password AS %s {retain} ATTRIBUTE %s"
                 # Percent-encoding keeps quotes and backslashes out of the statement that MySQL rewrites for its log.
                 mark = json.dumps({"tiphys": {"database": quote(found.database), "secret": found.secret}})
-                query(connection, sql, [found.user, hash_like(_HASH_FORMAT, found.password), mark])
+                query(connection, sql, [found.user, new_hash(found.password), mark])
             self.kube.annotate("secrets", found.secret, {UNFINISHED: None})
             if missing := ", ".join(sorted(found.wanted - found.granted)):
                 query(connection, f"GRANT {missing} ON {quoted(found.pattern)}.* TO {quoted(found.user)}@'%'")
@@ -284,9 +276,7 @@ class _CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Foun
         created = "" if found.has_schema else f"The database {found.database} was created. "
         self.result = "\n".join([*wrapped(created + text), f"The connection details are in Secret {found.secret}."])
         if found.account.has_old or (found.account.host and not found.in_sync):
-            why = f"The previous password of {found.user} still works. Discard it after all clients have the new one."
-            discard = rotation_advice(self.resource, APPLICATION + found.secret, why, discard_old=True)
-            offer(replace(discard, risk=Risk.DOWNTIME))
+            offer(discard_advice(self.resource, APPLICATION + found.secret))
 
     def outputs(self, summary: str, found: _Found | None) -> CreateDatabaseOutputs:
         return CreateDatabaseOutputs(summary=summary or self.result, secret=found.secret if found else "")
@@ -295,7 +285,7 @@ class _CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Foun
 def _grant_obstacle(found: _Found) -> str:
     if extra := ", ".join(sorted(found.granted - found.wanted)):
         return f"{found.user} has {extra}, which this runbook never revokes; set user to another name"
-    if len(found.pattern) > 64:
+    if len(found.pattern) > MAX_PATTERN:
         return "a grant allows 64 characters, with _ and % counted twice; choose a shorter database name"
     return ""
 

@@ -11,10 +11,8 @@ from steps.backups.restoring.load import RestoreOutputs
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.health.application_logins import judge_logins
 from steps.cluster.health.finding import advice_of
-from steps.cluster.health.secret_advice import RESTORED_PASSWORDS, restored_passwords
 from steps.cluster.model.application_account import PRIVILEGES
-from steps.cluster.model.client import CLUSTERS, Kube
-from steps.cluster.model.resource import Cluster
+from steps.cluster.model.client import Kube
 from steps.cluster.state.application_login import ApplicationLogin, read_logins
 from steps.cluster.state.function_calls import missing_call_warnings
 from steps.cluster.state.operator.accounts import is_internal, names_in_secrets, sql_command
@@ -24,26 +22,32 @@ from steps.core.advice import Advice, Risk, manual, offer
 from steps.core.log import log
 from steps.core.submission import submit
 from steps.core.text import join_names
+from steps.runbooks.restore.passwords import apply_secrets
 
 _GRANTS = "SELECT privilege_type FROM information_schema.schema_privileges WHERE grantee = %s"
 
 
-def conclude(kube: Kube, name: str, primary: Target, outputs: RestoreOutputs, *, is_new: bool) -> RestoreOutputs:
-    """Offer the advice, and return the outputs with the accounts and the Secrets that need attention.
+def conclude(
+    kube: Kube, name: str, primary: Target, outputs: RestoreOutputs, *, is_new: bool, has_replayed: bool
+) -> RestoreOutputs:
+    """Set the applications' passwords, offer the advice, and return the outputs with what needs attention.
 
     Args:
         is_new: Whether all of the application's accounts came from the backup or the binlog archive.
+        has_replayed: Whether binlogs were replayed, which may have changed any account.
     """
     with primary.session() as connection:
         logins = read_logins(kube, name, connection)
         created = _application_accounts(kube, name, connection, primary) if is_new else outputs.accounts_created
         restored = [login for login in logins if f"'{login.user}'@'%'" in created]
+        if apply_secrets(kube, connection, logins if has_replayed else restored):
+            logins = read_logins(kube, name, connection)
         new_secrets = [_secret_advice(connection, name, login) for login in restored if not login.secret]
         broken_programs = missing_call_warnings(connection)
     for warning in broken_programs:
         log("warning-given", message=warning)
         offer(manual("Install the function on each member, or change its callers.", warning))
-    findings = judge_logins(_record_passwords(kube, kube.cluster(name), restored), logins)
+    findings = judge_logins(kube.cluster(name), logins)
     for finding in findings:
         log("warning-given", message=f"{finding.seen}: {finding.means}.")
     locked_out = [login.secret for login in logins if login.secret and (login.is_rejected or not login.account.host)]
@@ -71,27 +75,21 @@ def _application_accounts(kube: Kube, name: str, connection: Connection, primary
     )
 
 
-def _record_passwords(kube: Kube, cluster: Cluster, restored: list[ApplicationLogin]) -> Cluster:
-    """Record the passwords that came from the backup, so that check-cluster can tell them from a later ALTER USER."""
-    earlier = restored_passwords(cluster)
-    digests = earlier.union(*(login.other_passwords for login in restored if login.secret))
-    if digests == earlier:
-        return cluster
-    return Cluster(kube.annotate(CLUSTERS, cluster.name, {RESTORED_PASSWORDS: " ".join(sorted(digests))}))
-
-
 def _secret_advice(connection: Connection, cluster: str, login: ApplicationLogin) -> Advice:
     """Return the advice to create a Secret for an account, without changing its privileges."""
     user, database = login.user, login.account.database
     granted = {privilege for (privilege,) in query(connection, _GRANTS, [f"'{user}'@'%'"])}
-    reason = f"{user}@% has the password that it had in the backup, and no Secret for {cluster}."
+    reason = f"{user}@% has no Secret for {cluster}."
     if access := next((access for access, privileges in PRIVILEGES.items() if privileges == granted), ""):
         reason += " This creates one with a new password. The previous password works until you discard it."
         database, user = (
             name if re.fullmatch(r"[\w$-]+", name, re.ASCII) else quoted(name) for name in (database, user)
         )
         return submit("create-database", reason, cluster=cluster, database=database, user=user, access=access)
-    return manual("Use that password, or run create-database with another user.", f"{reason} Its grants were changed.")
+    return manual(
+        "Use its password on the source, or run create-database with another user.",
+        f"{reason} Its grants were changed.",
+    )
 
 
 def _skipped_advice(outputs: RestoreOutputs) -> list[Advice]:

@@ -203,7 +203,9 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             return outputs
         if self.create:
             update_guard_events(self.kube, self.cluster)
-        return conclude(self.kube, self.cluster, self.primary(), outputs, is_new=self.create)
+        return conclude(
+            self.kube, self.cluster, self.primary(), outputs, is_new=self.create, has_replayed=bool(self.recovery)
+        )
 
     def _check_space(self) -> None:
         is_scratch = self.resource is not None and SCRATCH_LABEL in self.resource.labels

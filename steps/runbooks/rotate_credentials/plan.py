@@ -3,23 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import Enum, auto
 
 from steps.clients.mysql.password_hash import is_supported, matches
 from steps.cluster.health.secret_advice import (
     disagreement_advice,
-    restored_password_advice,
-    restored_passwords,
+    discard_advice,
     rotation_advice,
     selection,
 )
-from steps.cluster.model.application_account import digest
 from steps.cluster.model.resource import Cluster
 from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import BadParameters
 from steps.core.submission import submit
-from steps.runbooks.rotate_credentials.secret import ACCOUNTS, ROUTER, AccountSecret
+from steps.runbooks.rotate_credentials.secret import ACCOUNTS, OPERATOR, ROUTER, AccountSecret
 
 NAME = "rotate-credentials"
 NEITHER, SECRET, SERVER = "neither", "secret", "server"
@@ -63,13 +61,15 @@ class Rotation:
         stored: The account's hosts on the primary.
         sharing: The other clusters that use the same Secret.
         is_pending_elsewhere: Whether one of those clusters has the Secret's pending password.
+        keeps_old: Whether the previous password stays until `discard-old`.
     """
 
     cluster: str
     secret: AccountSecret
     stored: Sequence[StoredAccount]
-    sharing: Sequence[str] = ()
-    is_pending_elsewhere: bool = False
+    sharing: Sequence[str]
+    is_pending_elsewhere: bool
+    keeps_old: bool
 
     @property
     def is_in_sync(self) -> bool:
@@ -85,7 +85,7 @@ class Rotation:
     @property
     def may_discard(self) -> bool:
         """Whether the cluster's own clients can do without the secondary password."""
-        return not self.is_secret_old and (self.secret.keeps_old or self.is_in_sync)
+        return not self.is_secret_old and (self.secret.has_unknown_clients or self.is_in_sync)
 
     def has_everywhere(self, password: str) -> bool:
         """Return whether `password` is the primary password of all hosts."""
@@ -106,6 +106,13 @@ def parse_accounts(text: str) -> list[str]:
     if not names or not names <= set(ACCOUNTS):
         raise BadParameters(f"accounts: {text!r} is not valid. Use one or more of root, operator and router.")
     return [account for account in ACCOUNTS if account in names]
+
+
+def keeps_old(account: str, requested: bool | None) -> bool:
+    """Return whether a rotation keeps the previous password. An application needs it until it has restarted."""
+    if requested is None:
+        return account not in ACCOUNTS
+    return requested and account not in (OPERATOR, ROUTER)
 
 
 def command(cluster: str, namespace: str, account: str, *, discard: bool = False, trust: str = NEITHER) -> str:
@@ -141,7 +148,9 @@ def _action_without_trust(rotation: Rotation, workflow: str) -> Action:
         # MySQL does not have this password, so a new one can replace it unless another cluster may have it.
         return Action.RESUME if rotation.sharing else Action.GENERATE
     # The operator and the Routers have an old password only after an interrupted run.
-    if secret.rotated_by == workflow or (rotation.has_old and (not secret.keeps_old or not secret.is_writable)):
+    if secret.rotated_by == workflow or (
+        rotation.has_old and (not secret.has_unknown_clients or not secret.is_writable)
+    ):
         return Action.FINISH if rotation.has_everywhere(secret.password) else Action.UNDECIDED
     return Action.GENERATE
 
@@ -164,7 +173,7 @@ def refusals(rotation: Rotation, action: Action, namespace: str = "") -> list[st
         cause = f"{secret.owner} manages Secret {secret.name}" if secret.owner else f"Secret {secret.name} is immutable"
         return [f"{cause}, so this runbook cannot store a new password there"]
     reasons = []
-    if rotation.may_discard and _would_push_out(rotation, action):
+    if _would_push_out(rotation, action):
         reasons.append(f"{secret.user} still has an old password, which another rotation would remove")
     if action is Action.UNDECIDED:
         reasons.append(f"Secret {secret.name} and MySQL disagree about the password of {rotation.names}")
@@ -178,11 +187,8 @@ def remedies(rotation: Rotation, action: Action, cluster: Cluster) -> list[Advic
         return []
     if action is Action.DISCARD and secret.pending:
         return [rotation_advice(cluster, secret.account, "Finish the rotation before you discard the old password.")]
-    is_restored = any(digest(each.current) in restored_passwords(cluster) for each in rotation.stored)
-    if is_restored and action is Action.UNDECIDED:
-        return restored_password_advice(cluster, secret.account, has_old=rotation.has_old)
     found = []
-    if rotation.may_discard and _would_push_out(rotation, action):
+    if _would_push_out(rotation, action):
         found.append(discard_advice(cluster, secret.account))
     ways = disagreement_advice(cluster.namespace, cluster, secret.account)
     if not secret.is_writable:
@@ -194,17 +200,10 @@ def remedies(rotation: Rotation, action: Action, cluster: Cluster) -> list[Advic
     return found + ways if action in (Action.UNDECIDED, Action.DISCARD) or not secret.is_writable else found
 
 
-def discard_advice(cluster: Cluster, account: str) -> Advice:
-    whose = selection(account).get("accounts", "application")
-    reason = (
-        f"The previous {whose} password still works on {cluster.name}. Discard it after all applications have the "
-        "new one. Any client that still uses it can then no longer log in."
-    )
-    return replace(rotation_advice(cluster, account, reason, discard_old=True), risk=Risk.DOWNTIME)
-
-
 def _would_push_out(rotation: Rotation, action: Action) -> bool:
-    """Return whether RETAIN CURRENT PASSWORD would remove a secondary password. MySQL keeps only one."""
+    """Return whether RETAIN CURRENT PASSWORD would remove a password that is to be kept. MySQL keeps only two."""
+    if not (rotation.keeps_old and rotation.may_discard):
+        return False
     if action in (Action.GENERATE, Action.UNDECIDED):
         return rotation.has_old
     new = rotation.secret.pending if action is Action.RESUME else rotation.secret.password
@@ -228,7 +227,7 @@ def describe(rotation: Rotation, action: Action, routers: int) -> str:
     if secret.account == ROUTER and routers:
         how = "the only Router" if routers == 1 else f"{routers} Routers one at a time"
         steps.append(f"restart {how} (open connections are closed)")
-    keeps_old = secret.keeps_old and action is not Action.DISCARD
+    keeps_old = rotation.keeps_old and action is not Action.DISCARD
     previous = "MySQL's present password" if action is Action.APPLY else "the old password"
     steps.append(f"{'keep' if keeps_old else 'discard'} {previous}")
     return f"{rotation.names}: {', '.join(steps)}."
@@ -244,7 +243,7 @@ def scope(rotation: Rotation, action: Action, routers: int) -> list[str]:
         changes.append("a new password")
     elif action is Action.APPLY:
         changes.append(f"the password in Secret {secret.name}")
-    if action is Action.DISCARD or not secret.keeps_old:
+    if action is Action.DISCARD or not rotation.keeps_old:
         changes.append("discarding the old password")
     phrases = [f"{change} for {account}" for change in changes for account in rotation.stored]
     if secret.account == ROUTER and routers:

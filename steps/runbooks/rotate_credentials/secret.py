@@ -62,8 +62,8 @@ class AccountSecret:
     uri: str = field(default="", repr=False)
 
     @property
-    def keeps_old(self) -> bool:
-        """Whether applications use the account, so that its old password stays until `discard-old`."""
+    def has_unknown_clients(self) -> bool:
+        """Whether applications may use the account, so that a rotation cannot move all its clients."""
         return self.account not in (OPERATOR, ROUTER)
 
     @property

@@ -10,7 +10,7 @@ import click
 
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.password_hash import matches
-from steps.cluster.health.secret_advice import APPLICATION, rotation_advice
+from steps.cluster.health.secret_advice import APPLICATION, discard_advice, rotation_advice
 from steps.cluster.model import options as shared
 from steps.cluster.model.application_account import read_accounts
 from steps.cluster.model.client import Kube
@@ -41,10 +41,10 @@ from steps.runbooks.rotate_credentials.servers import Servers
 ACCOUNT_LIST = Text("a comma-separated list of accounts", "A-Za-z, ", 60, example="root,operator,router")
 ONLY_ROUTER = "the restart of the only Router needs allow-outage=true, or a second Router"
 
-OPERATOR_GRACE_SECONDS = 10.0
-"""Time for the operator to finish an operation for which it has read the old password.
+GRACE_SECONDS = 10.0
+"""Time for the operator or another client to finish an operation for which it has just read the old password.
 
-Its group monitor keeps the old password until the operator restarts, but uses it only for a shortcut from a secondary
+The operator's group monitor keeps the old password until it restarts, but uses it only for a shortcut from a secondary
 to the primary. If that fails, it tries each pod with the password from the Secret (`find_primary` in group_monitor.py).
 """
 
@@ -81,6 +81,12 @@ class RotateCredentialsOptions(shared.RunOptions):
     secret: str | None = option_field(
         type=OBJECT_NAME, default=None, help="Secret of `create-database` to rotate, instead of `accounts`."
     )
+    keep_old: bool | None = option_field(
+        type=click.BOOL,
+        default=None,
+        help="Keep the previous password of root or an application until a run with `discard-old`. If this is empty, "
+        "only an application's is kept. Set it to false after a leak.",
+    )
 
 
 @dataclass(frozen=True)
@@ -114,9 +120,7 @@ class _RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutpu
 
     def plan(self) -> Plan[_Found]:
         options = self.options
-        if bool(options.accounts) == bool(options.secret):
-            raise BadParameters("Set either accounts (root, operator, router) or secret (from create-database).")
-        accounts = rules.parse_accounts(options.accounts) if options.accounts else [f"{APPLICATION}{options.secret}"]
+        accounts = _selected_accounts(options)
         servers = self.servers
         if self.interrupted and OPERATOR in accounts and options.trust != SECRET:
             goal, deadline = "all members are ONLINE", now() + options.timeout_seconds
@@ -129,7 +133,7 @@ class _RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutpu
         advice: list[Advice] = []
         chosen = []
         for account in accounts:
-            rotation, differences = _survey(self.kube, snapshot, servers, account)
+            rotation, differences = _survey(self.kube, snapshot, servers, account, options.keep_old)
             action = rules.choose_action(rotation, self.workflow, options.discard_old, options.trust)
             is_needed_to_rejoin = account == OPERATOR or rotation.secret.user == servers.login.user
             if absent and is_needed_to_rejoin and action in (Action.GENERATE, Action.RESUME, Action.UNDECIDED):
@@ -211,34 +215,45 @@ class _RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutpu
             result = f"{rotation.names}: the new password is in Secret {secret.name}."
         else:
             result = f"{rotation.names}: MySQL accepts the password that Secret {secret.name} already had."
-        if secret.keeps_old:
+        if rotation.keeps_old:
             return f"{result} {self._advice(secret.account, waiting)}"
         if action is not Action.FINISH or rotation.has_old:
             self._discard(rotation, password)
         if action is Action.FINISH and secret.rotated_by != self.workflow:
             result += " This run only finished an earlier rotation."
-        return f"{result} MySQL's previous one is discarded."
+        return f"{result} MySQL's previous one is discarded.{self._advice_for_others(rotation, action, waiting)}"
 
     def _advice(self, account: str, waiting: Sequence[str]) -> str:
         if waiting:
             return f"It does not work on {', '.join(waiting)} yet."
         self.next_command = rules.command(self.cluster, self.kube.namespace, account, discard=True)
         sharing = _sharing(self.kube, self.resource) if account == ROOT else []
-        offer(*(rules.discard_advice(each, account) for each in [self.resource, *sharing]))
+        offer(*(discard_advice(each, account) for each in [self.resource, *sharing]))
         return "MySQL's previous one still works."
+
+    def _advice_for_others(self, rotation: Rotation, action: Action, waiting: Sequence[str]) -> str:
+        """The runs on the clusters that share a Secret had to keep the password that it had until now."""
+        if waiting:
+            return f" The Secret's password does not work on {', '.join(waiting)} yet."
+        if not rotation.sharing or action is Action.APPLY:
+            return ""
+        self.next_command = rules.command(rotation.sharing[0], self.kube.namespace, ROOT, discard=True)
+        offer(*(discard_advice(each, ROOT) for each in _sharing(self.kube, self.resource)))
+        return f" It still works on {', '.join(rotation.sharing)}."
 
     def _discard(self, rotation: Rotation, password: str) -> None:
         """Move the cluster's own clients to the new password, and discard the old one."""
         secret = rotation.secret
+        is_in_sync = rotation.is_in_sync or not self.options.discard_old
         if secret.account == ROUTER:
             if "routers" not in self.held.lock.previous_state:
                 self.held.save({"routers": [pod["metadata"]["uid"] for pod in self.kube.routers(self.cluster)]})
             outdated = self.held.lock.previous_state["routers"]
             restart_routers(self.kube, self.resource, outdated, self.servers.login, self.servers.seconds)
-        elif secret.account == OPERATOR:
-            for _ in poll(OPERATOR_GRACE_SECONDS, interval=1):
+        elif secret.account == OPERATOR or not self.options.discard_old:
+            for _ in poll(GRACE_SECONDS, interval=1):
                 pass
-        elif secret.account == ROOT and rotation.is_in_sync:
+        if secret.account == ROOT and is_in_sync:
             # The old password would still give access to the binary log, through the password derived from it.
             archiver = account_for(replace(self.servers.login, password=password), self.resource.uid)
             self.servers.replace_password(ARCHIVER, archiver.password)
@@ -248,7 +263,7 @@ class _RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutpu
                 "runbook again."
             )
         self.servers.discard_old(secret.user)
-        if not secret.keeps_old or rotation.is_in_sync:
+        if not secret.has_unknown_clients or is_in_sync:
             self.logins[secret.user] = password
 
 
@@ -256,6 +271,14 @@ class _RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutpu
 def rotate_credentials(options: RotateCredentialsOptions) -> RotateCredentialsOutputs:
     """Change the passwords of root, the operator and the Routers. MySQL accepts both passwords during the change."""
     return _RotateCredentials(options).run()
+
+
+def _selected_accounts(options: RotateCredentialsOptions) -> list[str]:
+    if bool(options.accounts) == bool(options.secret):
+        raise BadParameters("Set either accounts (root, operator, router) or secret (from create-database).")
+    if options.keep_old and options.discard_old:
+        raise BadParameters("keep-old and discard-old contradict each other. Set only one of them.")
+    return rules.parse_accounts(options.accounts) if options.accounts else [f"{APPLICATION}{options.secret}"]
 
 
 def _kept_volume_warnings(kube: Kube, cluster: Cluster) -> list[str]:
@@ -298,7 +321,9 @@ def _router_refusals(snapshot: ClusterSnapshot, servers: Servers, must_work: boo
     return [f"Router {name} {problem}; run check-cluster" for name, problem in problems.items() if problem]
 
 
-def _survey(kube: Kube, snapshot: ClusterSnapshot, servers: Servers, account: str) -> tuple[Rotation, list[str]]:
+def _survey(
+    kube: Kube, snapshot: ClusterSnapshot, servers: Servers, account: str, keep_old: bool | None
+) -> tuple[Rotation, list[str]]:
     """Return the facts about an account, and refusals for hosts that differ between servers or are not its own."""
     cluster = snapshot.cluster
     secret = read_secret(kube, cluster, account)
@@ -325,7 +350,8 @@ def _survey(kube: Kube, snapshot: ClusterSnapshot, servers: Servers, account: st
     is_pending_elsewhere = False
     if sharing and secret.pending:
         is_pending_elsewhere = _clusters_without(kube, cluster, secret.user, secret.pending) != sharing
-    return Rotation(cluster.name, secret, stored[primary], sharing, is_pending_elsewhere), differences
+    keeps_old = rules.keeps_old(account, keep_old)
+    return Rotation(cluster.name, secret, stored[primary], sharing, is_pending_elsewhere, keeps_old), differences
 
 
 def _sharing(kube: Kube, cluster: Cluster) -> list[Cluster]:

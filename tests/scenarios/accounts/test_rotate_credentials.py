@@ -62,7 +62,7 @@ def test_clients_and_archiver_continue_and_recoveries_keep_their_own_passwords(p
         login_loop(members, readers) as direct,
         login_loop([kube.service_address(CLUSTER)], readers, ROUTER_RW_PORT) as routed,
     ):
-        first = platform.succeeds("rotate-credentials", cluster=CLUSTER, accounts=ALL)
+        first = platform.succeeds("rotate-credentials", cluster=CLUSTER, accounts=ALL, keep_old="true")
         assert accepts(members[0], old["root"])
         archiver = account_for(login(platform, "root"), kube.cluster(CLUSTER).uid)
         wait_for(lambda: accepts(members[0], archiver), "the archiver to change its own password")
@@ -75,7 +75,9 @@ def test_clients_and_archiver_continue_and_recoveries_keep_their_own_passwords(p
     shown = f"{platform.logs(first)} {first.workflow}"
     assert not [account for account in ACCOUNTS if login(platform, account).password in shown]
 
+    platform.succeeds("rotate-credentials", cluster=CLUSTER, accounts="root")
     shop.commit(f"INSERT INTO {shop.schema}.orders VALUES (2)")
+    shop.wait_until_archived()
     (run,) = shop._archivers()
     kube.delete("pods", running_pods(platform, run["metadata"]["name"])[0], grace_seconds=0)
     shop.commit(f"INSERT INTO {shop.schema}.orders VALUES (3)")
@@ -143,10 +145,10 @@ def rotate_with_kills(platform: Platform, kills: int) -> Finished:
 def test_rotation_survives_five_kills_and_the_cluster_then_survives_a_failover(platform: Platform, shop: Shop) -> None:
     members = addresses(platform)
     old = {account: login(platform, account) for account in ACCOUNTS}
-    with login_loop(members, [lambda: old["root"], lambda: login(platform, "root")]) as logins:
+    with login_loop(members, [lambda: login(platform, "root")]) as logins:
         done = rotate_with_kills(platform, 5)
     assert done.phase == "Succeeded" and logins.errors == [], platform.logs(done)
-    assert {name: accepts(members[0], each) for name, each in old.items()} == {name: name == "root" for name in old}
+    assert not any(accepts(members[0], each) for each in old.values())
     assert login(platform, "root") != old["root"] and lock_of(platform, CLUSTER) is None
 
     former = topology(platform, CLUSTER).primary

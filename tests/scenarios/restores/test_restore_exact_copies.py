@@ -129,8 +129,6 @@ def test_application_logs_in_after_a_recovery_to_before_a_rotation(platform, sou
     shop.archive("off")
     remove(platform, SOURCE)
     done = platform.succeeds("restore", cluster=SOURCE, create="true", like="backup", **request_)
-    assert done.outputs["rejected-secrets"] == "exact-forms-db" and contents(platform, SOURCE) == source
-    assert platform.run("check-cluster", cluster=SOURCE).next[:2] == done.next
-    assert [platform.follow(entry).phase for entry in done.next] == ["Succeeded", "Succeeded"]
+    assert done.outputs["rejected-secrets"] == "" and contents(platform, SOURCE) == source
     address = topology(platform, SOURCE).primary.address
     assert login() == in_pods and accepts(address, in_pods) and not accepts(address, discarded)

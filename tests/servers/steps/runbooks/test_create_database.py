@@ -1,6 +1,7 @@
 """Tests of create-database, and of the rotation of its Secrets, on a real group."""
 
 import itertools
+import re
 import shlex
 from urllib.parse import unquote, urlsplit
 
@@ -14,6 +15,8 @@ from steps.core.errors import BadParameters, Refused, StepError
 from steps.runbooks.create_database import step
 from steps.runbooks.rotate_credentials import servers
 from steps.runbooks.rotate_credentials import step as rotation
+from tests.help import PROJECT
+from tests.help.advice import parse_command
 from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
 from tests.help.killing import Killed
 from tests.help.local.apiserver import object_of
@@ -229,7 +232,20 @@ def test_replaced_password_is_restored_only_on_request(kube, way):
     sql("ALTER USER my_app IDENTIFIED BY 'Emergency-1'")
     refused(kube, "disagree", rotate)
     follow(refused(kube, "disagree")[way])
+    assert works(Credentials(leaked.user, "Emergency-1")) == bool(way)
     assert works(leaked) == bool(way) and "Nothing was changed" in create().summary
+
+
+@pytest.mark.variation
+def test_command_of_the_manual_for_a_leak_ends_all_earlier_passwords(kube):
+    create()
+    earlier = [login(kube)]
+    rotate()
+    earlier.append(login(kube))
+    page = (PROJECT / "docs/which-recovery.md").read_text()
+    (command,) = re.findall(r"`(tiphys submit rotate-credentials [^`]*secret=[^`]*)`", page)
+    call(rotation.rotate_credentials, parse_command(command)[1].parameters | {"cluster": "demo", "secret": SECRET})
+    assert works(login(kube)) and not any(map(works, earlier))
 
 
 def test_dropped_account_does_not_get_its_password_back(kube):

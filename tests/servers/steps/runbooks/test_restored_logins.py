@@ -6,15 +6,19 @@ import shlex
 import pytest
 
 from steps.backups.dump_format.server_schema import Selection
+from steps.backups.loading.rows import Target
+from steps.backups.restoring.load import RestoreOutputs
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.application_logins import check_logins
+from steps.cluster.model.application_account import ACCOUNT
 from steps.cluster.state.topology import read_topology
 from steps.cluster.state.waiting import read_cluster
 from steps.core import advice
-from steps.core.errors import Refused
+from steps.core.declare import RUNBOOK
 from steps.core.registry import find_step
 from steps.runbooks.backup.job import BackupJob, back_up
+from steps.runbooks.restore.next_steps import conclude
 from tests.help.backups.binlogs import sql
 from tests.help.backups.server import wait_for_a_free_name
 from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
@@ -71,27 +75,44 @@ def login(kube, secret=SECRET):
 
 
 @pytest.mark.slow
-def test_advice_keeps_the_password_of_the_pods_and_discards_the_revived_one(group, kube, bucket):
+def test_restore_does_not_revive_a_discarded_password(group, kube, bucket):
     primary, discarded, name = group[0], login(kube), backup(kube, bucket)
-    follow(run("rotate-credentials", secret=SECRET)[1][0])
+    run("rotate-credentials", secret=SECRET)
+    (finding,) = findings(kube)
+    follow(*finding.advice)
     in_pods = login(kube)
     sql(primary, "DROP SCHEMA shop", "DROP USER shop")
-    outputs, (keep, discard) = run("restore", backup=name)
-    assert (outputs.rejected_secrets, outputs.accounts_created) == (SECRET, "'shop'@'%'")
-    (finding,) = findings(kube)
-    assert finding.severity == "critical" and list(finding.advice) == [keep, discard]
-    for runbook, parameters in (("create-database", {"database": "shop"}), ("rotate-credentials", {"secret": SECRET})):
-        with pytest.raises(Refused) as refusal:
-            run(runbook, **parameters)
-        assert refusal.value.advice == [keep, discard]
-    follow(keep)
-    assert login(kube) == in_pods and accepts(primary.address, in_pods) and accepts(primary.address, discarded)
-    assert [list(each.advice) for each in findings(kube)] == [[discard]]
-    follow(discard)
-    assert accepts(primary.address, in_pods) and not accepts(primary.address, discarded) and not findings(kube)
+    outputs, offered = run("restore", backup=name)
+    assert (outputs.rejected_secrets, outputs.accounts_created, offered) == ("", "'shop'@'%'", [])
+    assert login(kube) == in_pods and accepts(primary.address, in_pods)
+    assert not accepts(primary.address, discarded) and not findings(kube)
 
     sql(primary, "ALTER USER shop IDENTIFIED BY 'changed after a leak'")
     assert findings(kube)[0].advice[0].parameters["trust"] == "server"
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize(("owner", "is_used"), [("source/shop", True), ("source/another_user", False)])
+def test_copy_under_another_name_gets_the_password_in_the_secret_of_its_source(group, kube, bucket, owner, is_used):
+    earlier, name = login(kube), backup(kube, bucket)
+    follow(run("rotate-credentials", secret=SECRET)[1][0])
+    kube.annotate("secrets", SECRET, {ACCOUNT: owner})
+    sql(group[0], "DROP SCHEMA shop", "DROP USER shop")
+    run("restore", backup=name)
+    assert [accepts(group[0].address, each) for each in (login(kube), earlier)] == [is_used, not is_used]
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("runbook", ["restore", "create-standby"])
+def test_second_password_of_a_clone_or_a_replay_ends_except_on_a_standby(group, kube, monkeypatch, runbook):
+    sql(group[0], "ALTER USER shop IDENTIFIED BY 'leaked' RETAIN CURRENT PASSWORD")
+    sql(group[0], "ALTER USER shop IDENTIFIED BY 'leaked too' RETAIN CURRENT PASSWORD")
+    monkeypatch.setenv(RUNBOOK, runbook)
+    outputs = RestoreOutputs("b", 0, 0.0, 0.0, "", "", "", "", "", "", members_online=3)
+    conclude(kube, "demo", Target(group[0].address, ROOT), outputs, is_new=False, has_replayed=True)
+    logins = [login(kube), Credentials("shop", "leaked"), Credentials("shop", "leaked too")]
+    is_standby = runbook == "create-standby"
+    assert [accepts(group[0].address, each) for each in logins] == [not is_standby, is_standby, is_standby]
 
 
 @pytest.mark.variation
@@ -105,7 +126,9 @@ def test_account_without_a_secret_gets_one_with_the_same_access(group, kube, buc
     assert outputs.rejected_secrets == "demo-shop-write-db"
     assert delete.manual.endswith("kubectl delete secret demo-shop-write-db -n tiphys")
     kube.delete("secrets", "demo-shop-write-db")
-    assert accepts(group[0].address, login(kube, follow(create)[0].secret))
+    created, (discard,) = follow(create)
+    follow(discard)
+    assert accepts(group[0].address, login(kube, created.secret))
     assert sql(group[0], "SHOW GRANTS FOR `a.b`") == grants and not findings(kube)
 
 

@@ -4,16 +4,20 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.password_hash import hash_like, matches
+from steps.cluster.health.application_logins import check_logins
 from steps.cluster.model.client import Kube
+from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.policy.declaration import PROTECTED
 from steps.cluster.state.cluster_set import ClusterSet
 from steps.cluster.state.operator.accounts import ARCHIVER, account_for
+from steps.cluster.state.waiting import read_cluster
 from steps.core import advice
 from steps.core.errors import Refused, Temporary, TimedOut
 from steps.runbooks.archive_binlogs.step import create_account
@@ -51,7 +55,7 @@ def sync(group: list[Server]) -> None:
 
 @pytest.fixture
 def kube(group: list[Server], own_api: ApiServer, monkeypatch: pytest.MonkeyPatch) -> Iterator[Kube]:
-    monkeypatch.setattr(step, "OPERATOR_GRACE_SECONDS", 0.5)
+    monkeypatch.setattr(step, "GRACE_SECONDS", 0.5)
     with session(THREE[0], SERVER_PORT, ROOT) as connection:
         for account in HOSTS:
             query(connection, "CREATE USER %s@%s IDENTIFIED BY %s", [*account, FIRST])
@@ -143,9 +147,6 @@ def test_trusting_the_server_never_restores_a_leaked_password(kube, group, accou
     emergency = alter_user(group, leaked.user, clause)
     follow(ways(kube, account)["server"])
     assert accepted_by(leaked) == 0 and accepted_by(login(kube, account)) == 3
-    if account == "root":
-        assert accepted_by(emergency) == 3
-        follow(advice.take_offered()[-1].command("tiphys"))
     assert accepted_by(leaked) == accepted_by(emergency) == 0 and accepted_by(login(kube, account)) == 3
 
 
@@ -158,8 +159,6 @@ def test_trusting_the_secret_does_not_call_its_password_new(kube, group, account
     assert "new" not in follow(command, dry_run=True).summary
     done = follow(command, workflow="same")
     assert "new" not in done.summary + follow(command, workflow="same").summary
-    if account == "root":
-        follow(done.next_command)
     assert login(kube, account) == kept and (accepted_by(kept), accepted_by(other)) == (3, 0)
 
 
@@ -180,15 +179,41 @@ def test_approved_new_password_does_not_cover_restoring_that_of_the_secret(kube,
 
 
 @pytest.mark.variation
-def test_old_password_is_discarded_before_either_way(kube, group):
-    rotate("root")
-    leaked = login(kube, "root")
-    alter_user(group, leaked.user)
-    offered = ways(kube, "root")
-    assert list(offered) == ["", "server", "secret"]
-    follow(offered[""])
-    follow(offered["server"])
-    assert accepted_by(leaked) == 0 and accepted_by(login(kube, "root")) == 3
+@pytest.mark.parametrize("is_changed_by_hand", [False, True])
+def test_rotation_also_ends_a_password_that_was_kept(kube, group, is_changed_by_hand):
+    earlier = [login(kube, "root")]
+    rotate("root", keep_old=True)
+    earlier.append(login(kube, "root"))
+    if is_changed_by_hand:
+        earlier.append(alter_user(group, earlier[0].user))
+        follow(ways(kube, "root")["server"])
+    else:
+        rotate("root")
+    assert not any(map(accepted_by, earlier)) and accepted_by(login(kube, "root")) == 3
+
+
+def test_old_root_password_ends_but_a_running_step_still_connects(kube):
+    of_step, leaked = root_credentials(kube, kube.cluster("demo")), login(kube, "root")
+    archiver = account_for(leaked, kube.cluster("demo").uid)
+    with session(THREE[0], SERVER_PORT, ROOT) as connection:
+        create_account(connection, archiver)
+    assert not rotate("root").next_command
+    assert accepted_by(leaked) == accepted_by(archiver) == 0
+    assert accepted_by(account_for(login(kube, "root"), kube.cluster("demo").uid)) == 3
+    assert accepted_by(of_step) == 3 and accepted_by(replace(of_step, password="wrong")) == 0
+
+
+@pytest.mark.variation
+def test_check_reports_a_kept_root_password_and_its_advice_ends_it(kube):
+    def findings():
+        return check_logins(kube, read_cluster(kube, "demo", ROOT), ROOT, 5)
+
+    old = login(kube, "root")
+    rotate("root", keep_old=True)
+    (finding,) = findings()
+    assert finding.severity == "warning" and "old password" in finding.seen and accepted_by(old) == 3
+    follow(finding.advice[0].command("tiphys"))
+    assert accepted_by(old) == 0 and not findings()
 
 
 @pytest.mark.variation
@@ -242,19 +267,21 @@ def test_no_login_fails_and_no_password_is_shown(
     archiver = account_for(old["root"], kube.cluster("demo").uid)
     with session(THREE[0], SERVER_PORT, ROOT) as connection:
         create_account(connection, archiver)
-    assert "keep the old password" in rotate("root", dry_run=True).summary and login(kube, "root") == old["root"]
+    assert "discard the old password" in " ".join(rotate("root", dry_run=True).summary.split())
+    assert "keep the old password" in rotate("root", dry_run=True, keep_old=True).summary
+    assert login(kube, "root") == old["root"]
     sent: list[object] = []
     monkeypatch.setattr(servers, "query", lambda *arguments: sent.append(arguments[1:]) or query(*arguments))
     readers = [lambda: old["root"], lambda: login(kube, "root"), lambda: login(kube, "operator")]
     with login_loop(THREE, readers) as logins, session(THREE[0], SERVER_PORT, old["operator"]) as logged_in:
-        first = rotate("root,operator,router")
+        first = rotate("root,operator,router", keep_old=True)
         assert query(logged_in, "SELECT COUNT(*) > 0 FROM mysql.user") == [(1,)]
     assert logins.errors == [] and logins.succeeded
     new = {account: login(kube, account) for account in ACCOUNTS}
     assert {name: accepted_by(each) for name, each in old.items()} == {"root": 3, "operator": 0, "router": 0}
     assert first.next_command.endswith("-p cluster=demo -p accounts=root -p discard-old=true")
     with pytest.raises(Refused, match="still has an old password"):
-        rotate("root")
+        rotate("root", keep_old=True)
 
     with login_loop(THREE, readers[1:]) as logins:
         second = rotate("root", discard_old=True)
@@ -292,9 +319,7 @@ def test_run_resumes_after_a_kill_at_every_change(kube: Kube, monkeypatch: pytes
         except Killed:
             assert [accepted_by(login(kube, account)) for account in ACCOUNTS] == [3, 3, 3]
         rotate("root,operator,router", workflow)
-        assert {name: accepted_by(each) for name, each in old.items()} == {"root": 3, "operator": 0, "router": 0}
-        assert login(kube, "root") != old["root"]
-        rotate("root", discard_old=True)
+        assert not any(map(accepted_by, old.values())) and accepted_by(login(kube, "root")) == 3
     assert changes > 12
 
 
@@ -310,7 +335,7 @@ def test_secret_keeps_the_old_password_while_a_member_lags(kube: Kube, group: li
     with pytest.raises(Refused, match="does not have the newest password"):
         rotate("root", discard_old=True)
     rotate("root")
-    assert login(kube, "root").password == pending and accepted_by(old) == 3
+    assert login(kube, "root").password == pending and accepted_by(old) == 0
 
 
 @pytest.mark.soak
@@ -320,7 +345,6 @@ def test_member_that_missed_a_rotation_gets_the_passwords_when_it_rejoins(kube, 
     run(group[2], "STOP GROUP_REPLICATION")
     try:
         assert "demo-2 will keep the previous" in follow(ways(kube, "root")["server"]).summary
-        follow(advice.take_offered()[-1].command("tiphys"))
         rotate("router")
         assert [accepted_by(login(kube, account)) for account in ACCOUNTS] == [3, 2, 2]
     finally:
@@ -355,7 +379,7 @@ def test_rotation_gives_way_to_a_backup_lock_and_resumes(kube, monkeypatch):
         with pytest.raises(Temporary, match="blocks ALTER USER"):
             rotate("root", "blocked")
     rotate("root", "blocked")
-    assert login(kube, "root") != old and accepted_by(old) == accepted_by(login(kube, "root")) == 3
+    assert (accepted_by(old), accepted_by(login(kube, "root"))) == (0, 3)
 
 
 @pytest.mark.variation
@@ -369,12 +393,13 @@ def test_managed_secret_is_applied_but_never_written(kube: Kube) -> None:
     apply = refused.value.advice[0].manual.splitlines()[1]
     assert ways(kube, "root") == {"secret": apply}
     assert "new" not in follow(apply).summary
-    assert accepted_by(Credentials(old.user, "second")) == accepted_by(old) == 3
+    assert (accepted_by(Credentials(old.user, "second")), accepted_by(old)) == (3, 0)
     assert kube.get("secrets", "demo-secret") == edited
 
 
 @pytest.mark.variation
-def test_shared_secret_changes_only_after_every_cluster_has_the_password(kube: Kube) -> None:
+@pytest.mark.parametrize(("keep_old", "keeping"), [(True, ["demo", "other"]), (None, ["other"])])
+def test_shared_secret_changes_only_after_every_cluster_has_the_password(kube, keep_old, keeping):
     old = login(kube, "root")
     make_cluster(kube, "other")
     kube.create("secrets", object_of("Secret", "other-privsecrets", stringData=SECRETS["demo-privsecrets"]))
@@ -384,12 +409,12 @@ def test_shared_secret_changes_only_after_every_cluster_has_the_password(kube: K
         make_pod(kube, f"other-{number}", address, "mysqld", "mysql", f"node-{number}")
         kube.label("pods", f"other-{number}", {"mysql.oracle.com/cluster": "other"})
     assert advice.take_offered()[-1].parameters["cluster"] == "other"
-    rotate("root")
-    assert [(each.parameters["cluster"], each.risk) for each in advice.take_offered()] == [
-        ("demo", "downtime"),
-        ("other", "downtime"),
-    ]
-    assert login(kube, "root") != old and accepted_by(old) == accepted_by(login(kube, "root")) == 3
+    assert accepted_by(old) == 3
+    rotate("root", keep_old=keep_old)
+    offered = [(each.parameters["cluster"], each.risk) for each in advice.take_offered()]
+    assert offered == [(name, "downtime") for name in keeping]
+    assert login(kube, "root") != old and accepted_by(login(kube, "root")) == 3
+    assert accepted_by(old) == (3 if keep_old else 0)
 
 
 @pytest.mark.variation

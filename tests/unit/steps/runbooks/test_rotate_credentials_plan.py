@@ -16,6 +16,7 @@ from steps.runbooks.rotate_credentials.plan import (
     Rotation,
     StoredAccount,
     choose_action,
+    keeps_old,
     parse_accounts,
     refusals,
     remedies,
@@ -26,13 +27,13 @@ from steps.runbooks.rotate_credentials.secret import AccountSecret, owner_of
 NATIVE = "*" + "0" * 40
 
 
-def rotation(account: str, current: str, old: str = "", **secret: Any) -> Rotation:
+def rotation(account: str, current: str, old: str = "", keep_old: bool | None = None, **secret: Any) -> Rotation:
     """Return the facts about an account whose Secret has the password `secret`."""
     stored = StoredAccount(
         "u", "%", "mysql_native_password", hash_like(NATIVE, current), old and hash_like(NATIVE, old)
     )
     return Rotation(
-        "demo", AccountSecret(account, "s", "u", "secret", **secret), [stored], sharing=(), is_pending_elsewhere=False
+        "demo", AccountSecret(account, "s", "u", "secret", **secret), [stored], (), False, keeps_old(account, keep_old)
     )
 
 
@@ -40,10 +41,13 @@ def rotation(account: str, current: str, old: str = "", **secret: Any) -> Rotati
     ("facts", "action", "refusal"),
     [
         (rotation("root", "secret"), Action.GENERATE, ""),
-        (rotation("root", "secret", "old"), Action.GENERATE, "still has an old password"),
+        (rotation("root", "secret", "old"), Action.GENERATE, ""),
+        (rotation("root", "secret", "old", keep_old=True), Action.GENERATE, "still has an old password"),
+        (rotation("secret/s", "secret", "old"), Action.GENERATE, "still has an old password"),
+        (rotation("secret/s", "secret", "old", keep_old=False), Action.GENERATE, ""),
         (rotation("root", "secret", "old", rotated_by="run"), Action.FINISH, ""),
         (rotation("root", "new", "secret", pending="new"), Action.RESUME, ""),
-        (rotation("root", "secret", "old", pending="new"), Action.GENERATE, "still has an old password"),
+        (rotation("root", "secret", "old", keep_old=True, pending="new"), Action.GENERATE, "still has an old password"),
         (rotation("root", "secret", owner="Helm"), Action.GENERATE, "Helm manages Secret s"),
         (rotation("root", "secret", immutable=True), Action.GENERATE, "is immutable"),
         (rotation("root", "other", owner="Helm"), Action.UNDECIDED, "disagree"),
@@ -71,7 +75,12 @@ def test_action_and_refusal_follow_from_the_secret_and_the_hashes(
     [
         (rotation("root", "other", owner="Helm"), "secret", Action.APPLY, ""),
         (rotation("root", "other", "secret", owner="Helm"), "secret", Action.APPLY, ""),
-        (rotation("root", "other", "old", owner="Helm"), "secret", Action.APPLY, "still has an old password"),
+        (
+            rotation("root", "other", "old", keep_old=True, owner="Helm"),
+            "secret",
+            Action.APPLY,
+            "still has an old password",
+        ),
         (rotation("root", "other", owner="Helm"), "server", Action.GENERATE, "Helm manages"),
         (rotation("router", "other", "old"), "server", Action.GENERATE, ""),
         (rotation("root", "other", pending="new"), "server", Action.GENERATE, ""),

@@ -8,10 +8,10 @@ metadata:
       Changes the passwords of root, the operator and the Routers in MySQL and in their Secrets. MySQL accepts the old and the
       new password during the change. Rotating `router` restarts the Routers one at a time, which closes their connections.
 
-      Root's old password works until a second run with `discard-old`. If a Secret and MySQL disagree about a password, the
-      run is refused unless `trust` names one side. If another tool manages the root Secret, change the password there first,
+      The old passwords are then discarded, unless `keep-old` is set for root. If a Secret and MySQL disagree, the run is
+      refused unless `trust` names one side. If another tool manages the root Secret, change the password there first,
       and set `trust` to `secret`. Rotating `operator` needs all members ONLINE. `dry-run` only shows the plan.
-      With `secret`, it rotates an account of `create-database` in the same way as root.
+      With `secret`, it rotates an account of `create-database`, and keeps its old password unless `keep-old` is false.
     workflows.argoproj.io/description: Changes the passwords of a cluster or an application.
     workflows.argoproj.io/title: Rotate credentials
   labels:
@@ -57,6 +57,13 @@ spec:
         value: neither
       - name: secret
         description: Secret of `create-database` to rotate, instead of `accounts`.
+        value: ''
+      - name: keep-old
+        description: Keep the previous password of root or an application until a run with `discard-old`. If this is empty, only an application's is kept. Set it to false after a leak.
+        enum:
+          - ''
+          - "true"
+          - "false"
         value: ''
   artifactGC:
     strategy: Never
@@ -123,6 +130,7 @@ spec:
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--trust={{=replace(inputs.parameters['trust'], '$', '$' + '$')}}"
           - "--secret={{=replace(inputs.parameters['secret'], '$', '$' + '$')}}"
+          - "--keep-old={{=replace(inputs.parameters['keep-old'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -187,6 +195,7 @@ spec:
           - name: dry-run
           - name: trust
           - name: secret
+          - name: keep-old
           - name: can-ask
             value: "false"
       outputs:
@@ -490,6 +499,8 @@ spec:
                   value: '{{workflow.parameters.trust}}'
                 - name: secret
                   value: '{{workflow.parameters.secret}}'
+                - name: keep-old
+                  value: '{{workflow.parameters.keep-old}}'
                 - name: can-ask
                   value: "true"
             template: rotate-credentials
@@ -525,6 +536,8 @@ spec:
                   value: '{{workflow.parameters.trust}}'
                 - name: secret
                   value: '{{workflow.parameters.secret}}'
+                - name: keep-old
+                  value: '{{workflow.parameters.keep-old}}'
                 - name: can-ask
                   value: "true"
             template: rotate-credentials
@@ -629,6 +642,7 @@ spec:
           - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
           - trust={{=replace(inputs.parameters['trust'], '$', '$' + '$')}}
           - secret={{=replace(inputs.parameters['secret'], '$', '$' + '$')}}
+          - keep-old={{=replace(inputs.parameters['keep-old'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -683,6 +697,8 @@ spec:
           - name: trust
             value: neither
           - name: secret
+            value: ''
+          - name: keep-old
             value: ''
       outputs:
         parameters:
