@@ -26,7 +26,9 @@ TEMPLATE = "import-sql"
 @click.option("--replace", is_flag=True, help="Replace existing objects, and keep the old tables in another schema.")
 @click.option("--invisible-key", is_flag=True, help="Add an invisible primary key to tables without one.")
 @click.option(
-    "--definer", metavar="USER[@HOST]", help="Existing account that views and stored programs run as, instead of root."
+    "--definer",
+    metavar="USER[@HOST]",
+    help="Existing account for views and stored programs whose definer is missing or root.",
 )
 @click.option("--parallel", metavar="NUMBER", help="Number of connections that load rows. [default: 4]")
 @click.option("--dry-run", is_flag=True, help="Upload and check the file, and wait for the plan of an import.")

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from steps.backups.dump_format.metadata import RestorePlan
+from steps.backups.dump_format.needed_accounts import read_definers
 from steps.backups.dump_format.source import Source
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.grants import grant_privileges
@@ -30,6 +31,7 @@ from steps.backups.swap.short_locks import lock_tables, with_short_locks
 from steps.backups.swap.staging import TemporaryNames, live_name, qualified, staged_plan
 from steps.backups.swap.triggers import Trigger
 from steps.clients.mysql.connection import Connection, query, quoted
+from steps.cluster.model.application_account import import_definer
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import (
     DISCARDING,
@@ -242,7 +244,16 @@ def discard(connection: Connection, target: Target, state: Restore) -> None:
     with_short_locks(target, names.schemas, remove)
     set_read_only(connection, _read_only_schemas(connection, state), is_on=True)
     drop_unused_accounts(connection, state.accounts or [])
+    _drop_import_definer(connection, state)
     log("staged-tables-discarded", backup=state.backup, scope=str(state.scope))
+
+
+def _drop_import_definer(connection: Connection, state: Restore) -> None:
+    """Drop the account that an import has created for its objects, unless those of an earlier import have it."""
+    account = import_definer(state.scope.schemas)
+    exists = query(connection, "SELECT 1 FROM mysql.user WHERE user = %s AND host = %s", account)
+    if exists and "@".join(account) not in read_definers(connection):
+        query(connection, "DROP USER IF EXISTS %s@%s", account)
 
 
 def _drop_temporary_objects(connection: Connection, state: Restore) -> None:

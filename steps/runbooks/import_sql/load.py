@@ -31,6 +31,7 @@ from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, ROLLED_BACK, 
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.text import counted, join_names
+from steps.runbooks.import_sql.definer import check_definer, create_definer
 from steps.runbooks.import_sql.reading.actions import actions
 from steps.runbooks.import_sql.reading.decoding import decoded
 from steps.runbooks.import_sql.reading.model import RawStatement, Survey, key_of
@@ -72,6 +73,7 @@ class Result:
 
     Attributes:
         notes: Sentences about replaced objects and warnings.
+        definer_notes: Sentences about the locked account as which objects run.
         aside: The schemas that hold the replaced tables.
         missing: The objects that the server rejected after the swap, each with the reason.
         needs: The existing objects that a script uses. None for a plain dump.
@@ -79,6 +81,7 @@ class Result:
 
     found: Survey
     notes: list[str] = field(default_factory=list)
+    definer_notes: list[str] = field(default_factory=list)
     aside: list[str] = field(default_factory=list)
     missing: list[str] = field(default_factory=list)
     needs: Needs | None = None
@@ -114,6 +117,8 @@ def import_file(file: StoredFile, target: Target, request: Request, scratch: Scr
         if state is None:
             if existing := check_existing(connection, result.found, request):
                 result.notes.append(f"Existing objects that it replaces: {join_names(existing)}.")
+            if request.dry_run or not result.needs:  # The objects of a script are known only after it has run.
+                result.definer_notes += check_definer(connection, result.found)
             if request.dry_run or not (state := _load(connection, file, target, request, result, scratch)):
                 return result
         aside = read_displaced(connection, state)
@@ -138,6 +143,7 @@ def _load(
         _check_schema(connection, found)
         if not found.schemas:
             return None
+        result.definer_notes += check_definer(connection, found)
     plan = plan_of(PLACE + file.key[-400:], result.fingerprint, found.schemas)
     plan = replace(plan, schemas=transfer.plan.schemas) if transfer else plan
     state = restore_state.begin_restore(
@@ -163,6 +169,7 @@ def _load(
             state,
             plan_moves(connection, plan.scope, there, state.id, keep_children=False, coverage=plan.coverage),
         )
+        result.definer_notes += create_definer(connection, found)
     except BaseException as error:
         with suppress(StepError):
             _discard(connection, target, state)

@@ -68,7 +68,9 @@ class ImportOptions(shared.RunOptions):
     dry_run: bool = option_field(shared.dry_run)
     accept: str | None = option_field(accept_option)
     definer: str | None = option_field(
-        type=_ACCOUNT, default=None, help="Existing account that views and stored programs run as, instead of root."
+        type=_ACCOUNT,
+        default=None,
+        help="Existing account for views and stored programs whose definer is missing or root.",
     )
 
 
@@ -204,11 +206,7 @@ def summary(result: Result) -> list[str]:
     lines.insert(1, f"It is a {way if found.script else 'plain dump, which is loaded directly'}.")
     if result.needs and result.needs.names:
         lines.insert(2, f"Existing objects that are copied there: {join_names(result.needs.names)}.")
-    if names := [str(name) for name in found.defined_by_root]:
-        lines.append(
-            f"Warning: these objects run as root, unless they have SQL SECURITY INVOKER: {join_names(names)}. "
-            "To avoid that, import with definer (--definer) set to an account with fewer rights."
-        )
+    lines += result.definer_notes
     for title, notes in (("Adapted", found.adaptations), ("Skipped", found.skipped)):
         texts = [f"{title}: {note}" for note in notes.values()]
         for text in texts:

@@ -9,7 +9,7 @@ from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.connection import query, quoted, session
 from steps.core.errors import StepError
 from tests.help.mysql.group import ROOT, as_new
-from tests.help.runbooks.import_sql import import_text, run_client
+from tests.help.runbooks.import_sql import ROOT_OR_LOCKED, import_text, run_client
 from tiphys.errors import ToolError
 from tiphys.runs.sql_file import sql_text
 
@@ -70,6 +70,7 @@ def comparable(objects, adaptations):
     for name, (definition, rows) in objects.items():
         # SHOW CREATE TABLE repeats the character set of a collation if the statement that created the table did.
         text = re.sub(r" CHARACTER SET \w+(?= COLLATE)|,(?=\n)", "", definition)
+        text = ROOT_OR_LOCKED.sub("DEFINER=default", text)
         for pattern, change in ALLOWED.items():
             matches = filter(None, (re.match(pattern, adaptation) for adaptation in adaptations))
             if any(match.groupdict().get("table", name) == name for match in matches):

@@ -1,6 +1,7 @@
 """A database with every kind of object and column type, and helpers to dump, import and compare it."""
 
 import os
+import re
 import subprocess
 from contextlib import contextmanager
 
@@ -38,10 +39,13 @@ CREATE EVENT tidy ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO DELETE FROM aud
 CREATE EVENT paused ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DISABLE DO DELETE FROM audit;
 """
 DUMP_OPTIONS = ("--routines", "--events", "--single-transaction")
+ROOT_OR_LOCKED = re.compile(r"DEFINER=`?(root|tiphys_definer_\w+)`?@\S+")
+"""The `mysql` client leaves objects to root, and an import to its locked account."""
+_DEFINER = "REGEXP_REPLACE(definer, '^(root|tiphys_definer_.*)@.*', 'default')"
 OBJECTS = (
-    "SELECT trigger_name, action_order, action_statement, sql_mode, definer FROM information_schema.triggers"
+    f"SELECT trigger_name, action_order, action_statement, sql_mode, {_DEFINER} FROM information_schema.triggers"
     " WHERE trigger_schema = %s ORDER BY 1",
-    "SELECT routine_name, routine_definition, sql_mode, definer FROM information_schema.routines"
+    f"SELECT routine_name, routine_definition, sql_mode, {_DEFINER} FROM information_schema.routines"
     " WHERE routine_schema = %s ORDER BY 1",
     "SELECT event_name, event_definition, starts FROM information_schema.events WHERE event_schema = %s ORDER BY 1",
     "SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = %s",
@@ -64,6 +68,7 @@ def contents(host, schema, credentials=ROOT):
         for (table,) in query(connection, f"SHOW TABLES IN {schema}"):
             # SHOW CREATE TABLE names a column's character set if the statement that created it did.
             definition = query(connection, f"SHOW CREATE TABLE {schema}.{table}")[0][1]
+            definition = ROOT_OR_LOCKED.sub("DEFINER=default", definition)
             rows = query(connection, f"SELECT * FROM {schema}.{table} ORDER BY 1")
             found[table] = definition.replace(" CHARACTER SET utf8mb4", ""), rows
     return found

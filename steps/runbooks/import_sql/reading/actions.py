@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
+from steps.cluster.model.application_account import import_definer
 from steps.core.errors import Refused
 from steps.runbooks.import_sql.reading.interpreter import Interpreter
 from steps.runbooks.import_sql.reading.model import Action, RawStatement, Survey
@@ -17,6 +19,7 @@ def actions(statements: Iterable[RawStatement], survey: Survey) -> Iterator[Acti
     """
     if survey.refusals or survey.script:
         raise Refused.because(survey.refusals or [survey.script])
-    interpreter = Interpreter(Survey(survey.options), survey)
+    options = replace(survey.options, definer=survey.options.definer or import_definer(survey.schemas))
+    interpreter = Interpreter(Survey(options), survey)
     for statement in statements:
         yield from interpreter.read(statement)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 from functools import lru_cache
-from itertools import pairwise
 
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.tokens import Cursor, Name
@@ -205,7 +204,7 @@ class Interpreter:
         if kind != "schema":
             self.survey.objects.setdefault((kind, name), self.survey.line)
         if kind not in ("schema", "table"):
-            self.survey.qualifiers |= {token.value.lower() for token, dot in pairwise(text.tokens) if dot.word == "."}
+            self.survey.qualifiers |= programs.qualifiers(text)
         if kind == "table":
             text = self._create_table(name, self._after_table_name(str(text)) if optional or replaces else text)
         elif kind == "function":

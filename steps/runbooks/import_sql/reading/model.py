@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from steps.clients.mysql.tokens import ANSI_QUOTES, NO_BACKSLASH_ESCAPES, Name
+from steps.cluster.model.application_account import IMPORT_DEFINER
+from steps.cluster.state.operator.accounts import is_internal
 from steps.core.errors import Refused
 
 MIB = 1 << 20
@@ -117,7 +119,7 @@ class Options:
         default_schema: The schema for statements before the first USE.
         invisible_key: Whether to add an invisible primary key to a table that has no key, instead of refusing it.
         accounts: The server's accounts as (user, host). Any other definer is replaced. None keeps all definers.
-        definer: The definer, as (user, host), of the objects that would otherwise have root as their definer.
+        definer: The definer, as (user, host), of the objects whose own is missing or too powerful.
         server_version: The version that decides which versioned comments are executed, such as 80400.
         fold_case: Whether the server has lower_case_table_names=1.
         existing: The objects that the server has.
@@ -134,16 +136,20 @@ class Options:
     existing: frozenset[Key] = frozenset()
     root_user: str = "root"
 
-    def is_root(self, account: tuple[str, ...]) -> bool:
-        return account[0] in ("root", self.root_user)
+    def is_too_powerful(self, account: tuple[str, ...]) -> bool:
+        """Return whether an account is root, one of the cluster's own, or the definer of an earlier import."""
+        user = account[0]
+        return user in ("root", self.root_user) or is_internal(user) or user.startswith(IMPORT_DEFINER)
 
     def definer_for(self, named: tuple[str, ...]) -> tuple[str, ...]:
-        """Return the definer of an object for which the file names `named`. An empty tuple is the importing account."""
+        """Return the definer of an object for which the file names `named`.
+
+        An empty tuple stands for the import's locked account, whose name is known only when all schemas are.
+        """
         exists = self.accounts is None or named in self.accounts
-        account = named if exists else ()
-        if account and not self.is_root(account):
-            return account
-        return self.definer or account
+        if named and exists and not self.is_too_powerful(named):
+            return named
+        return self.definer or ()
 
 
 @dataclass
@@ -174,6 +180,7 @@ class Survey:
         script: The line and the reason why the file is not a plain dump, or an empty string.
         converted: The tables of a plain dump whose engine is changed.
         definers: The definer that each view and stored program gets. See `Options.definer_for`.
+        qualifiers_of: The `qualifiers` of each of those objects.
     """
 
     options: Options
@@ -193,10 +200,12 @@ class Survey:
     script: str = ""
     converted: set[Name] = field(default_factory=set)
     definers: dict[Key, tuple[str, ...]] = field(default_factory=dict)
+    qualifiers_of: dict[Key, set[str]] = field(default_factory=dict)
 
     @property
-    def defined_by_root(self) -> list[Name]:
-        return [name for (_, name), account in self.definers.items() if not account or self.options.is_root(account)]
+    def confined_objects(self) -> list[Key]:
+        """The objects that run as the import's locked account."""
+        return [key for key, account in self.definers.items() if not account]
 
     def adapt(self, text: str) -> None:
         self.adaptations.setdefault(text, Note(text, self.line)).count += 1

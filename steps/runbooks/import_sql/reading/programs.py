@@ -52,10 +52,10 @@ def definer_clause(account: tuple[str, ...]) -> str:
 
 
 def describe_new_definer(named: tuple[str, ...], options: Options) -> str:
-    new = "@".join(map(quoted, options.definer or ())) or "the importing account"
+    new = "@".join(map(quoted, options.definer or ())) or "a locked account"
     if named and named not in (options.accounts or ()):
         return f"definer {'@'.join(named)} does not exist and is changed to {new}"
-    return f"definer is {new} instead of root"
+    return f"definer is {new} instead of {named[0] if named else 'root'}"
 
 
 def record_definer(text: Text, kind: str, name: Name, found: Survey) -> None:
@@ -64,6 +64,12 @@ def record_definer(text: Text, kind: str, name: Name, found: Survey) -> None:
         start = next(at for at, word in enumerate(text.words) if word in ("DEFINER", *_AFTER_DEFINER))
         named = read_definer(Cursor(text.tokens[start:], name.schema))
         found.definers[key_of(kind, name)] = found.options.definer_for(named)
+        found.qualifiers_of[key_of(kind, name)] = qualifiers(text)
+
+
+def qualifiers(text: Text) -> set[str]:
+    """Return the names before a period, in lowercase. Each could be a schema."""
+    return {token.value.lower() for token, dot in pairwise(text.tokens) if dot.word == "."}
 
 
 def adapt_quotes(text: Text) -> None:

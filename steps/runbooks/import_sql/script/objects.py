@@ -7,10 +7,11 @@ from typing import Any, NamedTuple
 from steps.backups.dump_format import ddl_writer
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS, read_libraries
 from steps.clients.mysql.connection import Connection, query
-from steps.clients.mysql.tokens import Name
+from steps.clients.mysql.tokens import ANSI_QUOTES, Cursor, Name, tokenize
 from steps.runbooks.import_sql.reading.model import Key, key_of
+from steps.runbooks.import_sql.reading.programs import read_definer
 
-DEFINER = re.compile(r"""DEFINER=(?:(?:`[^`]*`|"[^"]*")+@?){2}""")
+_DEFINER = re.compile(r"""DEFINER=(?:(?:`[^`]*`|"[^"]*")+@?){2}""")
 _HEADER = ddl_writer.Header("", "")
 _OBJECTS = """
 SELECT IF(table_type = 'VIEW', 'view', 'table'), table_schema, table_name, '', 0 FROM information_schema.tables
@@ -53,6 +54,12 @@ def list_objects(connection: Connection) -> dict[Key, Item]:
     return items
 
 
+def definer_of(sql: str) -> tuple[str, ...]:
+    """Return the user and host in a definition from `Item.read`, or an empty tuple."""
+    clause = _DEFINER.search(sql)
+    return read_definer(Cursor(tokenize(clause[0], ANSI_QUOTES))) if clause else ()
+
+
 def by_schema(
     connection: Connection, schemas: Collection[str], definitions: Mapping[Item, str], definers: Mapping[Key, str]
 ) -> dict[str, Any]:
@@ -62,7 +69,7 @@ def by_schema(
         for name in sorted(schemas)
     }
     for (kind, name, owner), sql in definitions.items():
-        if kind != "table" and (old := DEFINER.search(sql)):
+        if kind not in ("table", "library") and (old := _DEFINER.search(sql)):
             sql = sql.replace(old[0], definers[key_of(kind, name)], 1)
         if kind in ("table", "trigger"):
             stored[name.schema]["tables"].setdefault(owner[1].table, ["", ""])[kind == "trigger"] += sql

@@ -26,7 +26,7 @@ class ScriptSession:
     """One run of a script.
 
     Attributes:
-        definers: The DEFINER clause of each object that the script defines, or an empty string for the default. The
+        definers: The definer that the script names for each object that it defines, or an empty tuple. The DEFINER
             clauses are not sent, because a program would have the rights of its definer.
         lines: The line that first names each object.
     """
@@ -36,7 +36,7 @@ class ScriptSession:
         self._provided = needs.schemas | needs.assumed
         self._constraints: dict[tuple[str, ...], Name] = {}
         self._warning_count = 0
-        self.definers: dict[Key, str] = {}
+        self.definers: dict[Key, tuple[str, ...]] = {}
         self.lines: dict[Name, int] = {}
         self.notes: dict[str, Note] = {}
 
@@ -107,7 +107,7 @@ class ScriptSession:
             elif head.verb == "CREATE" and not head.conditional:
                 text.insert(text.tokens[1].end, " IF NOT EXISTS")
         if head.verb == "CREATE" and not head.conditional:
-            self.definers[key_of(head.kind, name)] = ""
+            self.definers[key_of(head.kind, name)] = ()
         if (head.verb, head.kind) == ("CREATE", "table") and "CONSTRAINT_1" in text.sql:  # MariaDB repeats this name.
             tables.adapt_constraint_names(text, name, self._constraints, found)
         position, cursor = text.cursor.at, text.cursor
@@ -121,7 +121,7 @@ class ScriptSession:
                 if cursor.peek().word == "IF":
                     cursor.at += len(("IF", "NOT", "EXISTS"))
                 if account in (found.options.accounts or ()):
-                    self.definers[key_of(kind, cursor.name())] = programs.definer_clause(definer)
+                    self.definers[key_of(kind, cursor.name())] = account
                 if definer != account:
                     found.adapt(programs.describe_new_definer(account, found.options))
         cursor.at = position

@@ -20,6 +20,7 @@ from steps.backups.swap.programs import alter_schema
 from steps.backups.swap.staging import TemporaryNames, create_schema_statement, live_name, staged_plan
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.tokens import Name
+from steps.cluster.model.application_account import import_definer
 from steps.cluster.state.restores.state import SCHEMA, STAGING_PHASES, Restore
 from steps.core.errors import Refused, StepError
 from steps.core.text import join_names
@@ -27,7 +28,7 @@ from steps.runbooks.import_sql.reading.model import Key, RawStatement, Survey, k
 from steps.runbooks.import_sql.reading.programs import definer_clause
 from steps.runbooks.import_sql.script.adapt import adapt_table
 from steps.runbooks.import_sql.script.needs import Needs
-from steps.runbooks.import_sql.script.objects import DEFINER, Item, by_schema, list_objects, list_schemas
+from steps.runbooks.import_sql.script.objects import Item, by_schema, definer_of, list_objects, list_schemas
 from steps.runbooks.import_sql.script.server import ACCOUNT, Scratch, configure, script_connection
 from steps.runbooks.import_sql.script.session import ScriptSession
 from steps.runbooks.import_sql.staged_objects import plan_of, schema_plan, store
@@ -129,18 +130,14 @@ class Transfer:
         owners = {items[key].owner for items in (after, needs.live) for key in changed & items.keys()}
         result = {key: item for key, item in after.items() if item.owner in owners}
         self._changed = changed | result.keys()
-        root, _, host = str(query(live, "SELECT CURRENT_USER()")[0][0]).rpartition("@")
-        default_definer = definer_clause(found.options.definer or (root, host))
-        definitions, definers = {}, {}
-        for key, item in result.items():
+        definitions = {}
+        for item in result.values():
             found.line = script.lines.get(item.name, found.line)
             if item.kind == "table":
                 adapt_table(admin, item.name, item.read(admin), found)
             sql = definitions[item] = item.read(admin)
             if item.kind == "function" and not re.search(r"\n    (DETERMINISTIC|NO SQL|READS SQL DATA)\n", sql):
                 found.adapt("function declared as READS SQL DATA")
-            old = DEFINER.search(needs.copied.get(key, ""))
-            definers[key] = script.definers.get(key, old and old[0]) or default_definer
         new = list_schemas(admin) - needs.live_schemas - (needs.assumed - found.schemas.keys())
         found.schemas = dict.fromkeys(new | {name.schema for _, name in self._changed}, True)
         _refuse(_UNCOPIED, (("", Name(name)) for name in (list_schemas(admin) & needs.live_schemas) - needs.schemas))
@@ -152,9 +149,20 @@ class Transfer:
             for name in needs.schemas
             if re.search(rf'(?<!\w){re.escape(name.lower())}[`"]?\s*\.', programs)
         }
+        with_definer = (key for key, item in result.items() if item.kind not in ("table", "library"))
+        found.definers = {key: self._definer(key, script, is_changed=key in changed) for key in with_definer}
+        locked = import_definer(found.schemas)
+        definers = {key: definer_clause(account or locked) for key, account in found.definers.items()}
         self._stored = by_schema(admin, found.schemas, definitions, definers)
         for kind, name, _ in (needs.live[key] for key in dropped):
             self._stored[name.schema]["dropped"].append((kind, name.sql))
+
+    def _definer(self, key: Key, script: ScriptSession, *, is_changed: bool) -> tuple[str, ...]:
+        """Return an object's definer. A trigger that only moves with its table keeps even root."""
+        old = definer_of(self._needs.copied.get(key, ""))
+        if old and not is_changed and key not in script.definers:
+            return old
+        return self._found.options.definer_for(script.definers.get(key, old))
 
     def _extended(self, admin: Connection, changed: set[Key]) -> set[Key]:
         """Return the changed tables that still have all their old rows."""

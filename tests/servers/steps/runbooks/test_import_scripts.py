@@ -297,13 +297,13 @@ def test_data_of_mariadb_may_have_values_for_generated_columns(load, server):
 
 @pytest.mark.variation
 @pytest.mark.parametrize("ending", ["", "UPDATE t SET n = 1;"], ids=["dump", "script"])
-def test_plan_warns_about_root_and_another_definer_removes_its_rights(load, server, request, ending):
+def test_chosen_definer_replaces_the_locked_account(load, server, request, ending):
     text = f"""{COUNTED} CREATE VIEW v AS SELECT n FROM t;
         CREATE DEFINER = root@localhost PROCEDURE p() DO (SELECT COUNT(*) FROM mysql.user);
         CREATE DEFINER = gone TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.n = 1;
         CREATE DEFINER = CURRENT_USER EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1; {ending}"""
-    (warning,) = (line for line in summary(load(text, dry_run=True)) if "run as root" in line)
-    assert all(f"shop.{name}" in warning for name in "vpge")
+    (plan,) = (line for line in summary(load(text, dry_run=True)) if "run as a locked account" in line)
+    assert all(f"shop.{name}" in plan for name in "vpge")
     with pytest.raises(Refused, match="owner@% does not exist"):
         load(text, definer="owner")
     sql(server, "CREATE USER owner ACCOUNT LOCK")
@@ -313,7 +313,8 @@ def test_plan_warns_about_root_and_another_definer_removes_its_rights(load, serv
     result = load(text, definer="owner")
 
     assert bool(result.found.script) == bool(ending)
-    assert "run as root" not in " ".join(summary(result))
+    assert "locked account" not in " ".join(summary(result))
+    assert not sql(server, "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%'")
     for table, prefix in {"views": "table", "routines": "routine", "triggers": "trigger", "events": "event"}.items():
         assert sql(server, f"SELECT definer FROM information_schema.{table} WHERE {prefix}_schema = 'shop'") == [
             ("owner@%",)

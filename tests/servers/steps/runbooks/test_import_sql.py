@@ -41,6 +41,8 @@ def sql(group):
         for name in schemas:
             if name.startswith("shop"):
                 query(connection, f"DROP DATABASE {name}")
+        for account in query(connection, "SELECT user, host FROM mysql.user WHERE user LIKE 'tiphys_definer%'"):
+            query(connection, "DROP USER %s@%s", account)
         assert not [name for name in schemas if name.startswith("tiphys_")]
         assert not query(connection, "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%import'")
 
@@ -76,6 +78,9 @@ def test_mysqldump_output_reaches_all_members_and_replaces_on_request(group, buc
     result = import_text(bucket, group, dump, replace=True)
 
     assert not result.missing and contents(group[2].address, "shop") == source
+    grants = "SELECT user, db, routine_name FROM mysql.procs_priv"
+    with session(group[2].address, 3306, ROOT) as secondary:
+        assert query(secondary, grants) == sql(grants)
     assert sql(f"SELECT DISTINCT note FROM {result.aside[0]}.audit") == [("newer",)]
 
 

@@ -8,6 +8,7 @@ import pytest
 import zstandard
 
 from steps.clients.mysql.tokens import Name
+from steps.cluster.model.application_account import import_definer
 from steps.core.errors import Refused
 from steps.runbooks.import_sql.reading import rows, splitting
 from steps.runbooks.import_sql.reading.actions import actions
@@ -324,8 +325,9 @@ def test_names_in_double_quotes_are_accepted_for_a_trigger_or_event():
         TABLE + b'CREATE TRIGGER "g" BEFORE INSERT ON "t" FOR EACH ROW SET @a = "x";'
         b'CREATE EVENT "e" ON SCHEDULE AT "2037-01-01" DISABLE DO DO 1;'
     )
-    assert trigger.sql == b'CREATE TRIGGER `g` BEFORE INSERT ON `t` FOR EACH ROW SET @a = "x"'
-    assert event.sql.startswith(b'CREATE EVENT `e` ON SCHEDULE AT "2037-01-01"')
+    create = f"CREATE DEFINER=`{import_definer(['app'])[0]}`@`localhost` ".encode()
+    assert trigger.sql == create + b'TRIGGER `g` BEFORE INSERT ON `t` FOR EACH ROW SET @a = "x"'
+    assert event.sql.startswith(create + b'EVENT `e` ON SCHEDULE AT "2037-01-01"')
 
 
 @pytest.mark.parametrize(
@@ -365,16 +367,22 @@ def test_repeated_cause_is_reported_for_its_first_line_only():
     assert refusal.startswith("line 1: no schema is selected")
 
 
-@pytest.mark.parametrize("clause", ["", "DEFINER=CURRENT_USER()", "DEFINER=gone", "DEFINER=root", "DEFINER=boss"])
-def test_object_that_would_run_as_root_gets_the_chosen_definer(clause):
+@pytest.mark.parametrize("named", ["", "CURRENT_USER()", "gone", "root", "boss", "localroot", "tiphys_definer_1"])
+def test_object_that_would_run_as_root_gets_the_locked_or_the_chosen_definer(named):
+    clause = named and f"DEFINER={named}"
     text = f"CREATE OR REPLACE ALGORITHM=MERGE {clause} SQL SECURITY DEFINER VIEW v AS SELECT 1;".encode()
-    server = {"accounts": [("root", "%"), ("boss", "%")], "root_user": "boss"}
-    assert read(text, **server)[0].defined_by_root == [Name("app", "v")]
+    server = {
+        "accounts": [(user, "%") for user in ("root", "boss", "localroot", "tiphys_definer_1")],
+        "root_user": "boss",
+    }
+    result, (view,) = read(text, **server)
+    assert result.confined_objects == [("table", Name("app", "v"))]
+    assert f"DEFINER=`{import_definer(['app'])[0]}`@`localhost` SQL" in words(view)
     result, (view,) = read(text, **server, definer=("app", "%"))
-    assert result.defined_by_root == []
+    assert result.confined_objects == []
     assert words(view) == "CREATE ALGORITHM=MERGE DEFINER=`app`@`%` SQL SECURITY DEFINER VIEW v AS SELECT 1"
 
 
-def test_stand_in_for_a_view_does_not_count_as_defined_by_root():
+def test_stand_in_for_a_view_does_not_need_the_locked_account():
     text = b"CREATE VIEW v AS SELECT 1; DROP VIEW IF EXISTS v; CREATE DEFINER=app VIEW v AS SELECT 2;"
-    assert read(TABLE + text, accounts=[("app", "%")])[0].defined_by_root == []
+    assert read(TABLE + text, accounts=[("app", "%")])[0].confined_objects == []

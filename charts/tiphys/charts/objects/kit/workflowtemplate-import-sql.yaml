@@ -58,7 +58,7 @@ spec:
           - unencrypted
         value: ''
       - name: definer
-        description: Existing account that views and stored programs run as, instead of root.
+        description: Existing account for views and stored programs whose definer is missing or root.
         value: ''
   artifactGC:
     strategy: Never
