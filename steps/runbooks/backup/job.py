@@ -27,13 +27,14 @@ from steps.backups.encryption import Keyring
 from steps.backups.physical.base import DamagedBase
 from steps.backups.physical.monitor import DdlDelayed
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.error_numbers import LOGIN_DENIED, cause_number
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.operations.election import election_weights
 from steps.cluster.state.events import ENABLED, read_group_events
 from steps.cluster.state.topology import QUEUES_SQL, RECOVERING, Member, Topology
 from steps.core.advice import manual
 from steps.core.caveats import add_caveat
-from steps.core.errors import Temporary
+from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.rate_limit import RateLimiter
 from steps.runbooks.backup.base_choice import BASE_AGE_DAYS, BaseChoice, BaseFinder
@@ -130,14 +131,25 @@ def _base_finder(job: BackupJob) -> BaseFinder | None:
 def _write_or_replace_base(job: BackupJob, request: PhysicalOptions) -> Manifest:
     """Write a physical backup. If it finds its base damaged, record that, and write a new base instead."""
     try:
-        return write_physical_backup(job.bucket, job.credentials, request)
+        return _write_physical(job, request)
     except DamagedBase as error:
         assert request.choice.base is not None
         base = request.choice.base.manifest.name
         log("backup-yielded", reason=str(error), next="take a new base")
         record_damage(job.bucket, base, job.namespace, os.environ.get("TIPHYS_WORKFLOW", ""))
         choice = BaseChoice(reason=f"the file {error.name} of the base {base} was damaged")
-        return write_physical_backup(job.bucket, job.credentials, replace(request, choice=choice))
+        return _write_physical(job, replace(request, choice=choice))
+
+
+def _write_physical(job: BackupJob, request: PhysicalOptions) -> Manifest:
+    """The backup stores the password with which a restore logs in to the clone, so it must work until the end."""
+    credentials = job.credentials
+    try:
+        return write_physical_backup(job.bucket, replace(credentials, renew=None), request)
+    except StepError as error:
+        if cause_number(error) == LOGIN_DENIED and credentials.renew and credentials.renew(credentials):
+            raise Temporary("Root's password was rotated during the physical backup, which must start over.") from error
+        raise
 
 
 def _wait_for_source(job: BackupJob, catch_up: CatchUp, queues: dict[str, int], bases: BaseFinder | None) -> Member:
