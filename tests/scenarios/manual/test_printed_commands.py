@@ -162,7 +162,8 @@ def test_advice_of_a_rotation_runs_during_a_backup(platform, connection):
     backup = platform.submit("backup", cluster=CLUSTER, rate_limit=1)
     locks = "SELECT 1 FROM performance_schema.metadata_locks WHERE object_type = 'BACKUP LOCK' AND lock_type = 'SHARED'"
     wait_for(lambda: query(connection, locks), "the backup's lock")
-    follow(platform, platform.succeeds("rotate-credentials", cluster=CLUSTER, accounts="root").next[0])
+    kept = platform.succeeds("rotate-credentials", cluster=CLUSTER, accounts="root", keep_old="true")
+    follow(platform, kept.next[0])
     assert platform.kube.get("workflows", backup)["status"]["phase"] == "Running"
     done = platform.ended(backup, 600)
     assert done.phase == "Succeeded", platform.logs(done)
