@@ -15,14 +15,17 @@ from typing import Any
 from steps.backups.catalog.listing import OPERATOR_REQUESTS
 from steps.backups.catalog.origin import origin_fields
 from steps.backups.documents import InvalidDump, dumps
+from steps.backups.dump_format.ddl_writer import account_literal
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.limits import with_second_password
 from steps.backups.dump_format.manifest import MANIFEST, Manifest
+from steps.backups.dump_format.needed_accounts import needed_accounts
+from steps.backups.dump_format.server_schema import Selection, read_accounts
 from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, session
 from steps.clients.s3.bucket import Bucket, ObjectNotFound
 from steps.clients.s3.default_encryption import require_default_encryption
 from steps.clients.s3.settings import Settings
@@ -102,8 +105,9 @@ def back_up_by_operator(
         source = read_settings(connection, names_in_secrets(kube, topology.cluster))
         # MySQL Shell excludes accounts only by exact name. Quotes keep it from parsing the hyphen in a name.
         internal = internal_names(connection, source.operator_accounts)
-        options["excludeUsers"] = [f"'{user}'" for user in internal if user not in FIXED_NAMES]
-        left_out = {*internal, credentials.user}
+        excluded = {*internal, *(_unneeded_users(connection, options["includeSchemas"]) if include else ())}
+        options["excludeUsers"] = [_user_literal(user) for user in sorted(excluded) if user not in FIXED_NAMES]
+        left_out = {*excluded, credentials.user}
         second_passwords = frozenset(each for each in with_second_password(connection) if each[0] not in left_out)
     events = read_group_events(topology, credentials).intended
     started = time.monotonic()
@@ -147,6 +151,16 @@ def back_up_by_operator(
             meaning="Group Replication will reject the rows of these tables during a restore",
         )
     return manifest, time.monotonic() - started
+
+
+def _unneeded_users(connection: Connection, schemas: Sequence[str]) -> set[str]:
+    """Return the user names of which the schemas need no account. An anonymous user cannot be excluded."""
+    needed = {account.rpartition("@")[0] for account in needed_accounts(connection, schemas)}
+    return {user for user, _ in read_accounts(connection, Selection()) if user and user not in needed}
+
+
+def _user_literal(user: str) -> str:
+    return account_literal((user, "")).removesuffix("@''")
 
 
 def back_up(

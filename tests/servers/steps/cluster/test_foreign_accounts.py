@@ -160,7 +160,9 @@ def test_copy_of_data_files_rejects_the_earlier_passwords(source, secrets, earli
         query(connection, "CREATE USER by_the_operator")
 
 
-def test_operator_dump_excludes_the_internal_accounts_by_name(shop, secrets, monkeypatch):
+@pytest.mark.parametrize("include", [(), ("tenant",)])
+def test_operator_dump_excludes_the_internal_and_unneeded_accounts_by_name(shop, secrets, monkeypatch, include):
+    sql(shop.primary, "CREATE SCHEMA tenant", f"GRANT SELECT ON tenant.* TO `{LOOKALIKE}`")
     requests = []
 
     def stop(kube, bucket, settings, request, **options):
@@ -172,10 +174,11 @@ def test_operator_dump_excludes_the_internal_accounts_by_name(shop, secrets, mon
     topology = alone(shop.primary.address)
     with pytest.raises(InterruptedError):
         operator_backup.back_up_by_operator(
-            secrets, topology, ROOT, shop.bucket, environment, include=(), exclude=(), parallel=1
+            secrets, topology, ROOT, shop.bucket, environment, include=include, exclude=(), parallel=1
         )
     (request,) = requests
     assert set(request.source.operator_accounts) == {*names_in_secrets(secrets, "demo"), *SOURCE}
     resource = new_mysqlbackup("b", "demo", Settings(bucket="tests"), request.options, "", "root")
     excluded = resource["spec"]["backupProfile"]["dumpInstance"]["dumpOptions"]["excludeUsers"]
-    assert {user.strip("'") for user in excluded} & {*SOURCE, SHELL, *SIMILAR, LOOKALIKE} == {*SOURCE, SHELL}
+    expected = {*SOURCE, SHELL, *(SIMILAR if include else ())}
+    assert {user.strip("'") for user in excluded} & {*SOURCE, SHELL, *SIMILAR, LOOKALIKE} == expected
