@@ -72,7 +72,7 @@ def shop(source, copy):
     create(source.primary, SHELL, "mysqlbackup", *SIMILAR, LOOKALIKE)
     as_operator(copy, OWN, "own")
     create(copy, SHELL, password="own")
-    sql(copy, f"DROP USER {REPLICATION.user}")
+    sql(copy, f"DROP USER IF EXISTS {REPLICATION.user}")
     return source
 
 

@@ -46,7 +46,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
     }.items():
         monkeypatch.setattr(f"steps.backups.restoring.primary.{name}", lambda *_, value=value, **__: value)
     monkeypatch.setattr(step.Target, "session", session)
-    monkeypatch.setattr(step, "conclude", lambda kube, cluster, primary, outputs, is_new: outputs)
+    monkeypatch.setattr(step, "conclude", lambda kube, cluster, primary, outputs, **_: outputs)
 
 
 def run(**options: Any) -> Any:
