@@ -43,10 +43,11 @@ from steps.backups.restoring.load import restore_from
 from steps.backups.loading.rows import Target
 from steps.clients.s3.bucket import Bucket
 from steps.clients.mysql.connection import Credentials
+from steps.clients.mysql.tls import AnyCertificate
 from steps.runbooks.backup.job import BackupJob, back_up
 
 action, address, name, room, *login = sys.argv[1:]
-ROOT = Credentials(*login)
+ROOT = Credentials(*login, AnyCertificate())
 if action != "load":
     from tests.help.backups.server import alone
 bucket, started = Bucket.from_environment(connections=20), time.monotonic()

@@ -38,6 +38,7 @@ from pathlib import Path
 import kubernetes, steps.runbooks.import_sql.step  # They count towards the step's memory.
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Credentials
+from steps.clients.mysql.tls import AnyCertificate
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.settings import Settings
 from steps.runbooks.import_sql.load import Request, import_file
@@ -45,7 +46,7 @@ from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
 from tiphys.runs.sql_file import sql_text
 
 file, endpoint, scratch, primary, *others = sys.argv[1:]
-root, more = Credentials("root", input()), []
+root, more = Credentials("root", input(), AnyCertificate()), []
 keys = {"access_key": "key", "secret_key": "secret-of-tests"}
 bucket = Bucket(Settings(bucket="tests", endpoint=endpoint, region="us-east-1", **keys).client(16), "tests")
 if scratch:

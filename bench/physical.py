@@ -54,11 +54,12 @@ IMPORTS = """
 from steps.backups.encryption import Keyring
 from steps.backups.dump_format.source import S3Source
 from steps.clients.mysql.connection import Credentials
+from steps.clients.mysql.tls import AnyCertificate
 from steps.clients.s3.bucket import Bucket
 """
 PRELUDE = """
 import atexit, os, sys, time
-address, root, name = sys.argv[1], Credentials("root", os.environ["MYSQL_PWD"]), sys.argv[2]
+address, root, name = sys.argv[1], Credentials("root", os.environ["MYSQL_PWD"], AnyCertificate()), sys.argv[2]
 bucket = Bucket.from_environment()
 atexit.register(lambda: print(time.process_time(), repr(open("/proc/self/status").read())))
 """

@@ -21,6 +21,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.recovery.run import recover
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.tls import AnyCertificate
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.settings import Settings
 from steps.cluster.model.resource import Cluster
@@ -62,7 +63,7 @@ def main(job: dict[str, Any]) -> None:
     work = {"archiver": run_archiver, "recovery": run_recovery}[job["work"]]
     startup = cpu_seconds()
     started = time.monotonic()
-    work(job, bucket, Credentials(*job["root"]))
+    work(job, bucket, Credentials(*job["root"], AnyCertificate()))
     # Unlike `ru_maxrss`, VmHWM does not include the memory of the parent before the exec.
     (peak_kib,) = re.findall(r"VmHWM:\s*(\d+)", Path("/proc/self/status").read_text())
     figures = {

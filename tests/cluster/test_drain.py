@@ -11,7 +11,6 @@ import pytest
 
 from steps.clients.kube import cordon
 from steps.clients.kube.pods import why_not_ready
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError
@@ -35,6 +34,7 @@ from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.samples import PodSample
 from tests.cluster.real import NAMESPACE, Object, Real, RecordDrain, uids, wait_for
 from tests.cluster.workloads import budget, lone_pod, pod_spec, workload
+from tests.help.mysql.login import login_as
 
 
 def group(name: str) -> Topology:
@@ -53,7 +53,7 @@ def narrowed(found: NodeInventory, namespaces: Sequence[str]) -> NodeInventory:
 
 def fault_arguments(kube: Kube, cluster: str) -> tuple[FaultContext, Target]:
     pod = f"{cluster}-0"
-    return FaultContext(kube, cluster, Credentials("root", "unused")), Target(pod, "uuid-0", PodSample(0.0, pod, "uid"))
+    return FaultContext(kube, cluster, login_as("root", "unused")), Target(pod, "uuid-0", PodSample(0.0, pod, "uid"))
 
 
 @pytest.fixture

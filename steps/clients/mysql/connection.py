@@ -16,7 +16,6 @@ from steps.clients.mysql.tls import (
     NOT_VERIFIED,
     NOT_YET_VERIFIED,
     REJECTIONS,
-    AnyCertificate,
     NoCertificate,
     Peer,
     Trust,
@@ -103,7 +102,11 @@ def connect(
     """
     from steps.clients.mysql import driver
 
-    trust = credentials.trust or AnyCertificate()
+    if (trust := credentials.trust) is None:
+        raise Refused(
+            f"The step cannot verify {host}:{port}, so it did not log in. Derive its credentials from those of "
+            "root_credentials, as in `dataclasses.replace(root, user=..., password=...)`."
+        )
     timeouts: dict[str, Any] = {}
     if read_timeout is not None:
         timeouts = {"read_timeout": max(1, round(read_timeout)), "write_timeout": max(1, round(read_timeout))}

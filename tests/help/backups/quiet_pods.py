@@ -48,6 +48,8 @@ class QuietPods(ExitStack, polling.Clock):
         reconciled: The times at which the guard has checked the primary's event.
     """
 
+    host = "https://api.invalid"
+
     def __init__(self, seconds):
         super().__init__()
         self.seconds = seconds

@@ -4,14 +4,14 @@ import math
 from contextlib import contextmanager
 from unittest.mock import Mock
 
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state import member_progress, topology, waiting
 from steps.cluster.state.topology import VIEW_SQL, Member, View, majority_topology
 from steps.core import polling
 from steps.core.errors import Temporary
+from tests.help.mysql.login import login_as
 
-ROOT = Credentials("root", "x")
+ROOT = login_as("root", "x")
 POD, ADDRESS = "demo-2", "10.0.0.2"
 GROUP = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa"
 BYTES, BYTES_PER_SECOND = 2 * 10**12, 300 * 10**6
@@ -53,7 +53,7 @@ class LargeCluster:
 
     def install(self, monkeypatch):
         monkeypatch.setattr(waiting, "read_cluster", self.snapshot)
-        monkeypatch.setattr(waiting, "operator_login", lambda *_: Credentials("operator", "x"))
+        monkeypatch.setattr(waiting, "operator_login", lambda *_: login_as("operator", "x"))
         for module in (member_progress, topology):
             monkeypatch.setattr(module, "session", self.session)
         return self

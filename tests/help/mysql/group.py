@@ -11,14 +11,14 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from steps.clients.mysql.connection import Credentials, close, connect, query, quoted
-from steps.clients.mysql.tls import AnyCertificate
+from steps.clients.mysql.connection import close, connect, query, quoted
 from tests.help.local.platform import free_ports, own_subnet
+from tests.help.mysql.login import login_as
 from tiphys.local.innodbcluster.metadata import SCHEMA, schema_statements
 from tiphys.local.mysql import packages as mysql_packages
 
-ROOT = Credentials("root", "only-for-tests", AnyCertificate())
-REPLICATION = Credentials("repl", "only-for-tests-too")
+ROOT = login_as("root", "only-for-tests")
+REPLICATION = login_as("repl", "only-for-tests-too")
 GROUP = "8a94f357-aab4-11df-86ab-c80aa9420000"
 
 MEMBER = f"{own_subnet(98)}.1"

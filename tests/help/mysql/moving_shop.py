@@ -9,14 +9,15 @@ from contextlib import contextmanager
 
 import mysql.connector
 
-from steps.clients.mysql.connection import Credentials, close, connect, query, read_certificate, session
+from steps.clients.mysql.connection import close, connect, query, read_certificate, session
 from tests.help import PROJECT
 from tests.help.local.platform import free_ports
 from tests.help.mysql.group import ROOT, SETTINGS, Server, as_new
+from tests.help.mysql.login import login_as
 from tests.help.programs.conda_programs import mysql_server
 from tests.help.waiting import eventually
 
-APP, MOVER = Credentials("app", "of-the-app"), Credentials("mover", "it's a \\ %s Secret-4711")
+APP, MOVER = login_as("app", "of-the-app"), login_as("mover", "it's a \\ %s Secret-4711")
 RDS_PRIVILEGES = (
     "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, RELOAD, PROCESS, REFERENCES, INDEX, ALTER, SHOW DATABASES, "
     "CREATE TEMPORARY TABLES, LOCK TABLES, EXECUTE, REPLICATION SLAVE, REPLICATION CLIENT, CREATE VIEW, SHOW VIEW, "

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from steps.clients.mysql.connection import Credentials
 from tests.help.mysql.group import ROOT
+from tests.help.mysql.login import login_as
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -71,7 +72,7 @@ CASES = {
         CREATE DEFINER = cms@localhost VIEW shop.pages AS SELECT value FROM shop.fixed;
         """,
         named=["cannot log in: cms@localhost, web@10.0.1.%", "strict@% requires a client certificate"],
-        login=Credentials("cms", "of-cms"),
+        login=login_as("cms", "of-cms"),
         application=["TABLE shop.pages"],
         reported=["get the host %: cms@localhost"],
     ),

@@ -4,10 +4,11 @@ import re
 
 import pytest
 
-from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, query, session
+from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
 from steps.core.errors import StepError
 from tests.help import PROJECT
 from tests.help.advice import parse_command
+from tests.help.mysql.login import login_as
 from tests.help.scenarios.platform_run import UNSYNCED
 from tests.help.scenarios.shop_writers import connect
 
@@ -16,7 +17,7 @@ pytestmark = [pytest.mark.soak, pytest.mark.both_versions, pytest.mark.timeout(1
 
 def sql(platform, cluster, secret, statement):
     values = platform.kube.secret(secret)
-    login = Credentials(values["user"], values["password"])
+    login = login_as(values["user"], values["password"])
     with session(platform.kube.service_address(cluster), ROUTER_RW_PORT, login, database=values["database"]) as client:
         return query(client, statement)
 

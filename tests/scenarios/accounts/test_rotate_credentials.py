@@ -15,6 +15,7 @@ from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, query, s
 from steps.cluster.state.operator.accounts import account_for
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from steps.runbooks.rotate_credentials.secret import ACCOUNTS, read_secret
+from tests.help.mysql.login import login_as
 from tests.help.mysql.login_loop import accepts, login_loop
 from tests.help.scenarios.cluster_health import lock_of, topology, wait_until_healthy
 from tests.help.scenarios.platform_run import FINAL_PHASES, Finished, Platform, kill_server, wait_for
@@ -38,7 +39,7 @@ def shop(platform: Platform) -> Iterator[Shop]:
 
 def login(platform: Platform, account: str, cluster: str = CLUSTER) -> Credentials:
     secret = read_secret(platform.kube, platform.kube.cluster(cluster), account)
-    return Credentials(secret.user, secret.password)
+    return login_as(secret.user, secret.password)
 
 
 def addresses(platform: Platform) -> list[str]:

@@ -6,11 +6,12 @@ import os
 import pytest
 
 from steps.backups.physical.seeding.recipient import accepts
-from steps.clients.mysql.connection import Credentials, query
+from steps.clients.mysql.connection import query
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.state.primary import primary_session
 from tests.help.backups.keys import retire_key
+from tests.help.mysql.login import login_as
 from tests.help.mysql.releases import INSTALLED
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import wait_for
@@ -18,13 +19,13 @@ from tests.help.scenarios.platform_run import wait_for
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 
 SOURCE = "guarded"
-LOOKALIKE = Credentials("mysqladmin-reporting1", "An-application-1")
+LOOKALIKE = login_as("mysqladmin-reporting1", "An-application-1")
 SECRETS = {"privsecrets": "clusterAdmin", "router": "router", "backup": "backup"}
 
 
 def operator_logins(kube):
     secrets = {key: kube.secret(f"{SOURCE}-{suffix}") for suffix, key in SECRETS.items()}
-    return [Credentials(secret[f"{key}Username"], secret[f"{key}Password"]) for key, secret in secrets.items()]
+    return [login_as(secret[f"{key}Username"], secret[f"{key}Password"]) for key, secret in secrets.items()]
 
 
 def accepted(platform, cluster, logins):

@@ -8,13 +8,14 @@ from dataclasses import dataclass, field
 
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.clients.kube.pods import name_of
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.model.operator.names import data_claim
 from steps.cluster.model.operator.resources import server_resources
 from steps.orchestration.standby.records import new_standby_id
 from tests.help.local.apiserver import object_of
 from tests.help.local.damage import crash
 from tests.help.local.platform import own_subnet
+from tests.help.mysql.login import login_as
 from tests.help.mysql.moving_shop import open_shop, repeating, secret_of, source_server, sql
 from tests.help.s3.second_bucket import local_second_bucket
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
@@ -145,7 +146,7 @@ def prune_backups(subject, _):
 
 
 def end_sessions(subject, cleanup):
-    login = Credentials("leaky", "Leaky-password-1")
+    login = login_as("leaky", "Leaky-password-1")
     with connect(subject.platform, subject.name) as connection:
         query(connection, f"CREATE USER IF NOT EXISTS leaky IDENTIFIED BY '{login.password}'")
     wait_for(lambda: all(subject.everywhere("SELECT 1 FROM mysql.user WHERE user = 'leaky'")), "the account")
@@ -235,7 +236,7 @@ def source_to_demote(subject, cleanup):
     source.shop = Shop(platform, source.name)
     source.everywhere("CREATE USER observer IDENTIFIED BY 'observer'")
     source.everywhere("GRANT SELECT, SHOW VIEW, PROCESS, REPLICATION CLIENT ON *.* TO observer")
-    source.observer = Credentials("observer", "observer")
+    source.observer = login_as("observer", "observer")
     return source
 
 

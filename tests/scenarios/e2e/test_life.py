@@ -4,9 +4,10 @@ from datetime import UTC
 
 import pytest
 
-from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, query, session
+from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
 from steps.cluster.model.labels import BACKUPS_LABEL
 from tests.help.application.schema import SCHEMA
+from tests.help.mysql.login import login_as
 from tests.help.scenarios.busy_cluster import wait_for_writes, writes_in_dump
 from tests.help.scenarios.schedules import EVERY_MINUTE, rescheduled
 from tests.help.scenarios.shop_writers import connect
@@ -36,7 +37,7 @@ def test_create_database(runs, subject):
     with runs.beside_application():
         runs.run("create-database", {"database": "blog"})
     secret = subject.kube.secret(f"{subject.name}-blog-db")
-    login = Credentials(secret["user"], secret["password"])
+    login = login_as(secret["user"], secret["password"])
     with session(subject.kube.service_address(subject.name), ROUTER_RW_PORT, login, database="blog") as connection:
         query(connection, "CREATE TABLE posts (id INT PRIMARY KEY)")
         assert query(connection, "SHOW TABLES") == [("posts",)]

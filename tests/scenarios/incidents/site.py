@@ -9,16 +9,17 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 
-from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.operations.restarts.soundness import unsound_members
 from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.topology import read_topology, server_addresses
 from steps.core.errors import StepError, Temporary
+from tests.help.mysql.login import login_as
 from tests.help.scenarios.cluster_health import wait_until_healthy
 from tests.help.scenarios.platform_run import wait_for
 
-APPLICATION = Credentials("app", "App-password-1")
+APPLICATION = login_as("app", "App-password-1")
 SETUP = (
     "CREATE SCHEMA app",
     "CREATE TABLE app.orders (id BIGINT PRIMARY KEY, n INT NOT NULL DEFAULT 0)",

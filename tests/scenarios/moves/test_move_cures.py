@@ -5,9 +5,10 @@ import subprocess
 
 import pytest
 
-from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, query, session
+from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
 from tests.help.local.apiserver import object_of
 from tests.help.local.platform import own_subnet
+from tests.help.mysql.login import login_as
 from tests.help.mysql.moving_shop import open_shop, secret_of, source_server
 from tests.help.programs.needed_programs import require
 from tests.help.runbooks.move_cures import paste, run_printed
@@ -15,7 +16,7 @@ from tests.help.scenarios.platform_run import UNSYNCED, wait_for
 
 pytestmark = [pytest.mark.timeout(1800), pytest.mark.usefixtures("without_reap")]
 
-CMS = Credentials("cms", "of-cms")
+CMS = login_as("cms", "of-cms")
 SITE = f"""
 CREATE USER cms@localhost IDENTIFIED BY '{CMS.password}' DEFAULT ROLE writer;
 CREATE TABLE shop.links (url CHAR(9) KEY, digest CHAR(32));

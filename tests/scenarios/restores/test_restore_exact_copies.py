@@ -8,11 +8,12 @@ import pytest
 
 from steps.backups.encryption import SECRET
 from steps.backups.restoring.primary import find_primary
-from steps.clients.mysql.connection import Credentials, query
+from steps.clients.mysql.connection import query
 from steps.clients.s3.bucket import Bucket
 from steps.runbooks.import_sql.load import Request, import_file
 from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
 from tests.help.backups.keys import retire_key
+from tests.help.mysql.login import login_as
 from tests.help.mysql.login_loop import accepts
 from tests.help.scenarios.cluster_health import topology
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
@@ -115,7 +116,7 @@ def test_application_logs_in_after_a_recovery_to_before_a_rotation(platform, sou
     request.addfinalizer(lambda: retire_key(kube))
 
     def login():
-        return Credentials("forms", kube.secret("exact-forms-db")["password"])
+        return login_as("forms", kube.secret("exact-forms-db")["password"])
 
     shop, discarded = Shop(platform, SOURCE), login()
     request_ = {"backup": platform.succeeds("backup", cluster=SOURCE, method=method).outputs["backup"]}

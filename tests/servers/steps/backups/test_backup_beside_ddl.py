@@ -19,7 +19,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.physical import monitor
 from steps.backups.physical.protocol import Stage
 from steps.backups.restoring.load import restore_from
-from steps.clients.mysql.connection import Credentials, query, session
+from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.state.topology import majority_topology, read_views
 from steps.core.errors import Temporary
@@ -32,6 +32,7 @@ from tests.help.backups.recovery import empty
 from tests.help.backups.server import unique_cluster
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT, THREE, Server, mysql_group
+from tests.help.mysql.login import login_as
 from tests.help.waiting import eventually
 
 PRIMARY, SOURCE, OTHER = THREE
@@ -296,7 +297,7 @@ def test_operator_dump_delays_ddl_on_the_primary_and_yields_to_a_runbook(shop, m
     sql(PRIMARY, "CREATE USER IF NOT EXISTS dumper IDENTIFIED BY 'secret'", "GRANT ALL ON *.* TO dumper")
     with (
         protect_members(topology_of(), ROOT, ["dumper"]) as check,
-        take_snapshot(SOURCE, 3306, Credentials("dumper", "secret"), 1, what="member-1") as dump,
+        take_snapshot(SOURCE, 3306, login_as("dumper", "secret"), 1, what="member-1") as dump,
     ):
         query(dump.readers[0], "SELECT * FROM shop.a")
         with pytest.raises(Temporary, match="Lock wait timeout"):

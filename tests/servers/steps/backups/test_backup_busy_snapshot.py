@@ -10,19 +10,20 @@ from steps.backups.comparison.members.views import Reader
 from steps.backups.dumping import snapshot, write_pause
 from steps.backups.dumping.applier_hold import next_gtid
 from steps.backups.dumping.snapshot import take_snapshot
-from steps.clients.mysql.connection import Credentials, query, session
+from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed, wait_for_gtids
 from tests.help.backups.server import alone
 from tests.help.mysql.busy_clients import calling, create_counters, saturated, slow_commits
 from tests.help.mysql.group import ROOT
+from tests.help.mysql.login import login_as
 from tests.help.mysql.slow_relay import slow_relay
 from tests.help.waiting import eventually
 
 DELAY_SECONDS = 0.02
 CLIENTS = 6
-MOVER = Credentials("mover", "secret")
-PAUSER = Credentials("pauser", "secret")
+MOVER = login_as("mover", "secret")
+PAUSER = login_as("pauser", "secret")
 
 
 @pytest.fixture(scope="module")
@@ -140,7 +141,7 @@ def test_pause_leaves_no_client_waiting_for_a_long_query(group, start, is_step_l
 @pytest.mark.variation
 def test_lock_is_not_requested_without_the_blocker(group, start):
     flushes = "SHOW GLOBAL STATUS LIKE 'Com_flush'"
-    new_session = partial(session, group[0].address, 3306, Credentials("dumper", "secret"))
+    new_session = partial(session, group[0].address, 3306, login_as("dumper", "secret"))
     with closing(group[0].connect()) as observer:
         before = query(observer, flushes)
         assert write_pause.try_in_write_pause(lambda: "paused", new_session) is None
@@ -175,7 +176,7 @@ def test_account_that_cannot_hold_the_applier_still_gets_a_snapshot(group, start
     with (
         committing(group[0]),
         slow_relay(group[1].address, DELAY_SECONDS) as relay,
-        take_snapshot(*relay, Credentials("dumper", "secret"), 2, what="demo-1") as taken,
+        take_snapshot(*relay, login_as("dumper", "secret"), 2, what="demo-1") as taken,
     ):
         assert_exact(taken, start, group[1])
 

@@ -25,7 +25,7 @@ from steps.backups.dumping.watchdog import SnapshotLost
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
 from steps.clients.kube.errors import NotFound
-from steps.clients.mysql.connection import Credentials, query, session
+from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.settings import Settings
 from steps.cluster.model import client
@@ -44,6 +44,7 @@ from steps.runbooks.backup.operator.job import protect_members
 from tests.help.backups.sample_dump import SAMPLE_DUMP
 from tests.help.cluster.installation import US, in_our_pod
 from tests.help.local.pods import Cluster, cluster
+from tests.help.mysql.login import login_as
 from tests.help.waiting import eventually
 from tiphys.local.platform.access import write_kubeconfig
 from tiphys.local.s3.credentials import load_or_make
@@ -52,7 +53,7 @@ from tiphys.local.s3.state import wait_until_ready
 pytestmark = [pytest.mark.variation, pytest.mark.usefixtures("versitygw")]
 
 SUMS = {"customer": 2820272405, "orders": 3656933838, "log_unique": 2899731556, "code": 3554093661, "vacant": 0}
-ROOT = Credentials("root", "only for tests")
+ROOT = login_as("root", "only for tests")
 LONG = (
     "CREATE TABLE shop.long_rows (id INT PRIMARY KEY, t TEXT)",
     "INSERT INTO shop.long_rows WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 900)"

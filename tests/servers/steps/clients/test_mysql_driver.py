@@ -6,8 +6,9 @@ import mysql.connector
 import pytest
 
 from steps.backups.dump_format.result_set import PLAIN, read_blocks
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, connect, query, session
+from steps.clients.mysql.connection import SERVER_PORT, connect, query, session
 from tests.help.mysql.group import ROOT
+from tests.help.mysql.login import login_as
 from tests.help.mysql.sessions import assert_longest_attributes_arrive
 from tests.help.waiting import eventually
 
@@ -20,7 +21,7 @@ def test_every_unknown_account_is_denied_access(server):
     """The server picks an authentication plugin for each unknown account. MySQL 8.4 may pick a disabled one."""
     for number in range(30):
         with pytest.raises(mysql.connector.Error, match=f"Access denied for user 'unknown{number}'") as caught:
-            connect(server.address, SERVER_PORT, Credentials(f"unknown{number}", "password"))
+            connect(server.address, SERVER_PORT, login_as(f"unknown{number}", "password"))
         assert caught.value.errno == 1045
 
 

@@ -13,6 +13,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from mysql.connector import InterfaceError
 
+from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.tls import Peer
 from steps.cluster.model import tls
 from steps.cluster.model.client import Kube
@@ -20,7 +21,7 @@ from steps.cluster.model.resource import Cluster
 from steps.cluster.state.topology import read_topology
 from steps.core.errors import Refused
 from tests.help.local.apiserver import object_of
-from tests.help.mysql.group import Server
+from tests.help.mysql.group import ROOT, Server
 from tests.help.mysql.tls import SERVICE, Present, cipher, credentials_for, issued
 from tests.help.mysql.tls import present as present  # Imported as a pytest fixture.
 
@@ -75,6 +76,11 @@ def test_certificate_with_another_name_is_rejected(server: Server, kube: Kube, p
     kube.create("secrets", object_of("Secret", "company-ca", stringData={"ca.crt": f"# Fő CA\n{keys['ca.pem']}"}))
     with pytest.raises(Refused, match=r"certificate for db\.example\.com, not for \*\.demo-instances\.tiphys\.svc"):
         cipher(server, credentials_for(kube, tlsCASecretName="company-ca"))
+
+
+def test_credentials_without_a_trust_log_in_nowhere(server: Server) -> None:
+    with pytest.raises(Refused, match="Derive its credentials"):
+        cipher(server, Credentials(user=ROOT.user, password=ROOT.password))
 
 
 @pytest.mark.usefixtures("present")

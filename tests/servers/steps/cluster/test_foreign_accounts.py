@@ -14,7 +14,7 @@ from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding import recipient
 from steps.backups.restoring.load import restore_from
-from steps.clients.mysql.connection import Credentials, query, session
+from steps.clients.mysql.connection import query, session
 from steps.clients.s3.settings import Settings
 from steps.cluster.health.accounts import check_accounts
 from steps.cluster.operations.mysqlbackup import new_mysqlbackup
@@ -27,6 +27,7 @@ from tests.help.backups.binlogs import sql
 from tests.help.backups.server import alone
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import REPLICATION, ROOT
+from tests.help.mysql.login import login_as
 
 SOURCE = ("mysqladmin-SjnfUeNLKR", "mysqlrouter-jYgOdCxzqn")
 OWN = ("mysqladmin-0wnAdmin00", "mysqlrouter-0wnRouter0")
@@ -50,7 +51,7 @@ def as_operator(server, names, password="source"):
 
 
 def accepted(server, *users):
-    return [user for user in users if recipient.accepts(server.address, Credentials(user, "source"))]
+    return [user for user in users if recipient.accepts(server.address, login_as(user, "source"))]
 
 
 def restore(source, name, copy):
@@ -138,7 +139,7 @@ def test_copy_of_data_files_rejects_the_earlier_passwords(source, secrets, earli
     as_operator(server, earlier)
     sql(server, "DROP USER tiphys_binlogs")
     create(server, *generated, "mysqlbackup", "mysql_innodb_cluster_1000", *SIMILAR, LOOKALIKE)
-    operator = Credentials(OWN[0], "own")
+    operator = login_as(OWN[0], "own")
     with session(server.address, 3306, ROOT) as connection:
         recipient.admit_operator(connection, operator)
     sql(
@@ -155,7 +156,7 @@ def test_copy_of_data_files_rejects_the_earlier_passwords(source, secrets, earli
     revoke_foreign_access(secrets, "demo", server.address, ROOT)
     kept = ["mysql_innodb_cluster_1000", *SIMILAR, LOOKALIKE]
     assert accepted(server, *earlier, *generated, "mysqlbackup", *kept) == kept
-    assert recipient.accepts(server.address, Credentials("mysqlbackup", "own"))
+    assert recipient.accepts(server.address, login_as("mysqlbackup", "own"))
     with session(server.address, 3306, operator) as connection:
         query(connection, "CREATE USER by_the_operator")
 

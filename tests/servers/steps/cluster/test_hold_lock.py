@@ -8,7 +8,6 @@ from unittest.mock import ANY, Mock
 
 import pytest
 
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.locks.hold import hold_lock
@@ -21,6 +20,7 @@ from steps.drills.options import DrillParameters
 from steps.drills.run import Drill
 from tests.help.drills.facts import facts
 from tests.help.local.apiserver import pod
+from tests.help.mysql.login import login_as
 from tests.help.runbooks.reap import kube as kube  # Imported as a pytest fixture.
 
 
@@ -109,7 +109,7 @@ def test_drill_retries_a_concurrent_update_and_leaves_its_lock_to_the_exit_handl
     kube.create("pods", pod("demo-0", kube.namespace))
     # End the drill at its first MySQL connection, which it opens right after acquiring the lock.
     monkeypatch.setattr("steps.cluster.state.topology.Member.session", Mock(side_effect=StepError("access denied")))
-    context = FaultContext(kube, "demo", Credentials("root", "x"))
+    context = FaultContext(kube, "demo", login_as("root", "x"))
     with pytest.raises(StepError, match="access denied"):
         Drill(facts(), context, FAULTS["delete-pod"], DrillParameters()).measure()
     assert stored(kube) == ClusterLock("run-1", "delete-pod", ANY, {"primary": "demo-0", "server": "u0"}, "")

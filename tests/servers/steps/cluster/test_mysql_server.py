@@ -9,7 +9,7 @@ from typing import Any
 import mysql.connector
 import pytest
 
-from steps.clients.mysql.connection import Credentials, query, session
+from steps.clients.mysql.connection import query, session
 from steps.cluster.health.finding import health
 from steps.cluster.operations.write_check import prove_write
 from steps.cluster.state.facts import read_facts
@@ -23,6 +23,7 @@ from steps.runbooks.load_sample_data.data import BLOCK_ROWS, TABLES, plan_blocks
 from steps.runbooks.load_sample_data.load import PROGRESS_TABLE, DataSet, create_schema, inspect_schema, load
 from steps.runbooks.load_sample_data.step import LoadSampleDataOutputs, fill
 from tests.help.mysql.group import MEMBER, ROOT, Server
+from tests.help.mysql.login import login_as
 
 ADDRESS = MEMBER
 UNUSED_ADDRESS = "127.87.254.254"
@@ -68,7 +69,7 @@ def test_connections_use_tls_and_autocommit(connection: Any) -> None:
 
 
 def test_access_denied_error_omits_the_password(server: Server) -> None:
-    wrong = Credentials("root", "not-the-password")
+    wrong = login_as("root", "not-the-password")
     with pytest.raises(StepError, match="denied access to user 'root'") as caught, session(ADDRESS, 3306, wrong):
         pass
     assert caught.value.exit_code == 1 and "not-the-password" not in str(caught.value)

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from steps.clients.mysql.connection import Credentials, query, session
+from steps.clients.mysql.connection import query, session
 from steps.cluster.state.activity import administrators
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import FAULTS
@@ -14,9 +14,10 @@ from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
 from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
 from tests.help.mysql.group import ROOT
+from tests.help.mysql.login import login_as
 
 pytestmark = pytest.mark.timeout(900)
-APP = Credentials("app", "app-password")
+APP = login_as("app", "app-password")
 
 
 @pytest.fixture(autouse=True)

@@ -14,7 +14,6 @@ from unittest.mock import Mock
 import pytest
 
 from steps.clients.kube import cordon
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.client import Kube
 from steps.cluster.model.policy import approved_plan
@@ -40,6 +39,7 @@ from tests.help.drills.journal import make_book
 from tests.help.drills.story import measurement
 from tests.help.killing import Killed
 from tests.help.local.apiserver import object_of
+from tests.help.mysql.login import login_as
 from tests.help.suite.selection import soak_but
 from tests.help.waiting import eventually
 
@@ -293,7 +293,7 @@ def test_step_of_another_cluster_blocks_the_drain_unless_it_is_evictable(kube, i
 
 def test_removed_node_proves_that_the_cordon_has_ended(kube):
     fault = DrainNode(inspect_node(kube, "demo", topology(), OPTIONS), OPTIONS)
-    context = FaultContext(kube, "demo", Credentials("root", "unused"))
+    context = FaultContext(kube, "demo", login_as("root", "unused"))
     kube.delete("nodes", "node-1")
     fault.stop(context, target(fault))
     assert "node-1 was removed" in fault.verify_ended(context, target(fault))
@@ -324,7 +324,7 @@ def test_interrupted_drain_stops_evicting_and_uncordons(kube: Kube, monkeypatch:
     kube.patch("pods", "demo-0", {"status": {"phase": "Running", "conditions": ready}}, subresource="status")
     options = replace(OPTIONS, eviction_seconds=300)
     fault = DrainNode(inspect_node(kube, "demo", topology(), options), options)
-    context, drill_target = FaultContext(kube, "demo", Credentials("root", "unused")), target(fault)
+    context, drill_target = FaultContext(kube, "demo", login_as("root", "unused")), target(fault)
     with ThreadPoolExecutor(1) as pool:
         injecting = pool.submit(fault.inject, context, drill_target)
         eventually(lambda: injecting.done() or any(record["attempts"] > 1 for record in fault.eviction_records()))
@@ -351,7 +351,7 @@ def test_no_eviction_while_a_member_is_missing_from_the_group(kube: Kube) -> Non
     options = replace(OPTIONS, eviction_seconds=3)
     fault = DrainNode(inspect_node(kube, "demo", topology(), options), options)
     with pytest.raises(StepError, match="demo-0: .*the group is degraded"):
-        fault.inject(FaultContext(kube, "demo", Credentials("root", "unused")), target(fault))
+        fault.inject(FaultContext(kube, "demo", login_as("root", "unused")), target(fault))
     assert not kube.get("pods", "demo-0")["metadata"].get("deletionTimestamp")
 
 

@@ -9,7 +9,6 @@ from typing import Any, cast
 import pytest
 
 from steps.clients.kube.api import ExecResult, Object
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, ServerProcess
@@ -17,6 +16,7 @@ from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.freeze import _IDENTIFY, Freeze, _run
 from steps.drills.target import rollback_state
 from tests.help.drills import story
+from tests.help.mysql.login import login_as
 from tests.help.waiting import eventually
 
 FREEZE = Freeze()
@@ -47,7 +47,7 @@ def pod() -> OnePod:
 
 @pytest.fixture
 def context(pod: OnePod) -> FaultContext:
-    return FaultContext(cast(Kube, pod), "demo", Credentials("root", "secret"))
+    return FaultContext(cast(Kube, pod), "demo", login_as("root", "secret"))
 
 
 @pytest.fixture
@@ -144,7 +144,7 @@ def test_freeze_works_in_a_shared_pid_namespace_except_on_pid_1(tmp_path: Path) 
     try:
         eventually(file.exists)
         first = Path(f"/proc/{pod.pid}/task/{pod.pid}/children").read_text().strip()
-        inside = FaultContext(cast(Kube, Namespace()), "demo", Credentials("root", "secret"))
+        inside = FaultContext(cast(Kube, Namespace()), "demo", login_as("root", "secret"))
         pid, started = map(int, _run(inside, "demo-0", _IDENTIFY % f"'{file}'").split())
         server = target(ServerProcess(pid, started))
         assert pid > 1 and FREEZE.target_preconditions(server) == []

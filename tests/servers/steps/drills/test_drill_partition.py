@@ -14,7 +14,7 @@ import pytest
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
-from steps.clients.mysql.connection import SERVER_PORT, Credentials
+from steps.clients.mysql.connection import SERVER_PORT
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.client import Kube
 from steps.core.errors import Refused, StepError
@@ -27,6 +27,7 @@ from steps.runbooks.reap.step import reap
 from tests.help.drills import story
 from tests.help.drills.journal import make_book
 from tests.help.local.platform import own_subnet
+from tests.help.mysql.login import login_as
 from tiphys.local.kubelet import policies, tcp_md5
 
 NAMESPACE = "tiphys"
@@ -84,7 +85,7 @@ def pod(name: str) -> Object:
 
 
 def context(kube: Kube, run: str = "drill-1") -> FaultContext:
-    return FaultContext(kube, "demo", Credentials("root", "secret"), run)
+    return FaultContext(kube, "demo", login_as("root", "secret"), run)
 
 
 def workflow(kube: Kube, name: str, phase: str) -> str:
@@ -198,7 +199,7 @@ def test_partition_is_refused_without_enforcement_label_or_permission(kube: Kube
         def get(self, resource: str, name: str) -> Object:
             return pod(name)
 
-    no_delete = FaultContext(NoDelete(None, NAMESPACE), "demo", Credentials("root", "secret"), "drill-1")
+    no_delete = FaultContext(NoDelete(None, NAMESPACE), "demo", login_as("root", "secret"), "drill-1")
     (reason,) = FAULT.cluster_preconditions(no_delete, target)
     assert "cannot delete networkpolicies" in reason
 

@@ -9,7 +9,6 @@ from typing import Any, cast
 import pytest
 
 from steps.clients.kube.api import ExecResult, Object
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, Target
@@ -19,6 +18,7 @@ from steps.drills.faults.samples import PodSample
 from steps.drills.measurement import from_json, to_json
 from steps.drills.report.timeline import timeline
 from tests.help.drills import story
+from tests.help.mysql.login import login_as
 
 FAULT = RouterKill()
 ROUTER = PodSample(0.0, "demo-router-b", "uid-r", True, 0, "r1", False, "10.0.0.9", "node-1")
@@ -49,7 +49,7 @@ class FakeKube:
 
 
 def context(kube: FakeKube) -> FaultContext:
-    return FaultContext(cast(Kube, kube), "demo", Credentials("root", "secret"))
+    return FaultContext(cast(Kube, kube), "demo", login_as("root", "secret"))
 
 
 def test_terminating_router_is_not_chosen_even_if_ready(monkeypatch) -> None:

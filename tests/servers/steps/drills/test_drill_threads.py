@@ -10,7 +10,6 @@ from typing import Any, cast
 import pytest
 
 from steps.clients.kube.api import Object
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
 from steps.core.errors import Temporary
 from steps.drills import abort_limits, sampler
@@ -18,9 +17,10 @@ from steps.drills.abort_limits import KillSwitch
 from steps.drills.faults.samples import MemberSample
 from steps.drills.sampler import GroupSampler, MemberSampler, PodSampler
 from steps.drills.workload.clock import Clock
+from tests.help.mysql.login import login_as
 from tests.help.waiting import eventually
 
-ROOT = Credentials("root", "x")
+ROOT = login_as("root", "x")
 
 
 class FailsOnce:

@@ -7,7 +7,7 @@ from urllib.parse import unquote, urlsplit
 
 import pytest
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, quoted, session
+from steps.clients.mysql.connection import SERVER_PORT, query, quoted, session
 from steps.cluster.model.client import Kube
 from steps.cluster.state.operator.accounts import ARCHIVER
 from steps.core import advice
@@ -21,6 +21,7 @@ from tests.help.cluster.group_cluster import place as place  # Imported as a pyt
 from tests.help.killing import Killed
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import ROOT, THREE
+from tests.help.mysql.login import login_as
 from tests.help.mysql.login_loop import accepts, login_loop
 
 pytestmark = pytest.mark.both_versions
@@ -81,7 +82,7 @@ def login(kube, name=SECRET):
     uri = urlsplit(values["uri"])
     parts = [uri.hostname, str(uri.port), uri.path[1:], uri.username, uri.password]
     assert list(map(unquote, parts)) == [values[key] for key in ("host", "port", "database", "user", "password")]
-    return Credentials(values["user"], values["password"])
+    return login_as(values["user"], values["password"])
 
 
 def works(credentials):
@@ -232,7 +233,7 @@ def test_replaced_password_is_restored_only_on_request(kube, way):
     sql("ALTER USER my_app IDENTIFIED BY 'Emergency-1'")
     refused(kube, "disagree", rotate)
     follow(refused(kube, "disagree")[way])
-    assert works(Credentials(leaked.user, "Emergency-1")) == bool(way)
+    assert works(login_as(leaked.user, "Emergency-1")) == bool(way)
     assert works(leaked) == bool(way) and "Nothing was changed" in create().summary
 
 
@@ -280,7 +281,7 @@ def test_rotation_keeps_the_application_logged_in_and_hides_passwords(kube, capf
         sql("SET GLOBAL general_log = OFF, GLOBAL log_raw = OFF, GLOBAL log_output = DEFAULT")
     assert logins.succeeded and not logins.errors
     follow(refused(kube, "still has an old password", rotate)[0])
-    assert works(login(kube)) and not works(old) and works(Credentials(ARCHIVER, "kept"))
+    assert works(login(kube)) and not works(old) and works(login_as(ARCHIVER, "kept"))
     text = f"{shown} {capfd.readouterr()} {sql('TABLE mysql.general_log')}"
     sql("SET sql_log_bin = 0", "TRUNCATE mysql.general_log")
     assert "RETAIN" in text and old.password not in text and login(kube).password not in text

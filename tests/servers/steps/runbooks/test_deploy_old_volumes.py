@@ -12,7 +12,7 @@ import mysql.connector
 import pytest
 
 from steps.clients.kube.api import ExecResult
-from steps.clients.mysql.connection import Credentials, query
+from steps.clients.mysql.connection import query
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.old_server import OldServer
@@ -24,11 +24,12 @@ from steps.runbooks.scale_cluster import step as scale
 from steps.runbooks.scale_cluster.plan import Action
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT, SCHEMA, Server, mysql_group
+from tests.help.mysql.login import login_as
 from tests.help.waiting import eventually
 from tiphys.local.mysql import packages as mysql_packages
 
 HOST = own_subnet(85)
-OPERATOR = Credentials("mysqladmin", "new 'for' \\ this cluster")
+OPERATOR = login_as("mysqladmin", "new 'for' \\ this cluster")
 PODS = ["demo-0", "demo-1"]
 
 
@@ -152,7 +153,7 @@ def test_operator_gets_access_after_all_servers_have_caught_up(servers: list[Ser
 
 def test_root_password_is_reset_and_never_appears_in_errors(servers: list[Server]) -> None:
     kube = FakeKube(servers)
-    old = OldVolumes(cast(Kube, kube), "demo", Credentials("nobody", "secret"), PODS)
+    old = OldVolumes(cast(Kube, kube), "demo", login_as("nobody", "secret"), PODS)
     for server in servers:
         run_sql(server, "SET sql_log_bin=0", "ALTER USER mysqladmin@'%' IDENTIFIED BY 'once more an older one'")
     with pytest.raises(Temporary, match="ALTER USER failed for 'nobody'") as caught:

@@ -8,13 +8,13 @@ from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
 from steps.backups.swap.rename import Swap
-from steps.clients.mysql.connection import Credentials
 from steps.core.errors import Refused, StepError
 from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.import_sql.step import summary
 from tests.help.backups.binlogs import sql
 from tests.help.backups.server import alone, unique_cluster
 from tests.help.mysql.group import ROOT, as_new
+from tests.help.mysql.login import login_as
 from tests.help.mysql.login_loop import accepts
 from tests.help.runbooks.import_sql import import_text
 from tests.help.waiting import eventually
@@ -106,7 +106,7 @@ def test_event_runs_and_account_survives_a_backup_and_a_restore(load, server, bu
     as_new(server)
     restore_from(S3Source(bucket, backup_prefix(manifest.name)), Target(server.address, ROOT), name="b", only=[])
     sql(server, "CREATE SCHEMA myxapp", "CREATE TABLE myxapp.pay (id INT PRIMARY KEY)")
-    assert sql(server, ACCOUNTS) == accounts and not accepts(server.address, Credentials(accounts[0][0], ""))
+    assert sql(server, ACCOUNTS) == accounts and not accepts(server.address, login_as(accounts[0][0], ""))
     assert_confined(server)
 
 

@@ -12,7 +12,6 @@ import pytest
 
 from steps.clients.kube.api import ExecResult
 from steps.clients.kube.errors import error_for_status
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.model.client import Kube
@@ -28,6 +27,7 @@ from steps.runbooks.resize_storage import growth, step
 from steps.runbooks.resize_storage.sizes import plain_size
 from steps.runbooks.resize_storage.stateful_set import saved_name, template_size
 from tests.help.killing import Killed
+from tests.help.mysql.login import login_as
 from tests.help.runbooks.approval import ask_and_approve
 from tests.help.runbooks.automatic import mark_automatic
 from tests.help.waiting import eventually
@@ -374,7 +374,7 @@ def test_cure_or_rollback_releases_only_deleted_and_stopped_pods(kube):
         kube.patch("pods", f"{servers.name}-{ordinal}", {"metadata": {"finalizers": [*FINALIZERS, "example.com/x"]}})
         if ordinal < 2:
             kube.delete("pods", f"{servers.name}-{ordinal}")
-    wait_for_members(kube, servers.name, Credentials("root", ""), 0)
+    wait_for_members(kube, servers.name, login_as("root", ""), 0)
     assert [len(pod["metadata"]["finalizers"]) for pod in kube.servers(servers.name)] == [1, 3, 3]
 
 

@@ -8,7 +8,6 @@ import pytest
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import RestoreOutputs
-from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.application_logins import check_logins
 from steps.cluster.model.application_account import ACCOUNT
@@ -25,6 +24,7 @@ from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytes
 from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import ROOT, as_new
+from tests.help.mysql.login import login_as
 from tests.help.mysql.login_loop import accepts
 
 SECRET = "demo-shop-db"
@@ -71,7 +71,7 @@ def findings(kube):
 
 def login(kube, secret=SECRET):
     values = kube.secret(secret)
-    return Credentials(values["user"], values["password"])
+    return login_as(values["user"], values["password"])
 
 
 @pytest.mark.slow
@@ -110,7 +110,7 @@ def test_second_password_of_a_clone_or_a_replay_ends_except_on_a_standby(group, 
     monkeypatch.setenv(RUNBOOK, runbook)
     outputs = RestoreOutputs("b", 0, 0.0, 0.0, "", "", "", "", "", "", members_online=3)
     conclude(kube, "demo", Target(group[0].address, ROOT), outputs, is_new=False, has_replayed=True)
-    logins = [login(kube), Credentials("shop", "leaked"), Credentials("shop", "leaked too")]
+    logins = [login(kube), login_as("shop", "leaked"), login_as("shop", "leaked too")]
     is_standby = runbook == "create-standby"
     assert [accepts(group[0].address, each) for each in logins] == [not is_standby, is_standby, is_standby]
 

@@ -30,6 +30,7 @@ from tests.help.drills.journal import make_book
 from tests.help.killing import Killed
 from tests.help.local.apiserver import ApiServer, object_of
 from tests.help.mysql.group import ROOT, THREE, Server
+from tests.help.mysql.login import login_as
 from tests.help.mysql.login_loop import accepts, login_loop
 
 FIRST = "it's the först"
@@ -83,7 +84,7 @@ def rotate(accounts: str, workflow: str = "", **options: Any) -> Any:
 
 def login(kube: Kube, account: str) -> Credentials:
     secret = read_secret(kube, kube.cluster("demo"), account)
-    return Credentials(secret.user, secret.password)
+    return login_as(secret.user, secret.password)
 
 
 def accepted_by(credentials: Credentials) -> int:
@@ -122,7 +123,7 @@ def alter_user(group: list[Server], user: str, clause: str = "") -> Credentials:
             if account[0] == user:
                 query(connection, f"ALTER USER %s@%s IDENTIFIED BY 'Emergency-1' {clause}", account)
     sync(group)
-    return Credentials(user, "Emergency-1")
+    return login_as(user, "Emergency-1")
 
 
 def interrupt(monkeypatch: pytest.MonkeyPatch, function: str, run_step: Callable[[], object]) -> None:
@@ -246,8 +247,8 @@ def test_pending_password_that_was_replaced_is_not_restored(kube, group, monkeyp
     alter_user(group, secret.user)
     kube.patch_cluster("demo", {"metadata": {"annotations": dict.fromkeys(kube.cluster("demo").annotations)}})
     follow(ways(kube, account)["server"])
-    assert accepted_by(Credentials(secret.user, secret.pending)) == 0
-    assert accepted_by(Credentials(secret.user, secret.password)) == 0 and accepted_by(login(kube, account)) == 3
+    assert accepted_by(login_as(secret.user, secret.pending)) == 0
+    assert accepted_by(login_as(secret.user, secret.password)) == 0 and accepted_by(login(kube, account)) == 3
 
 
 @pytest.mark.variation
@@ -393,7 +394,7 @@ def test_managed_secret_is_applied_but_never_written(kube: Kube) -> None:
     apply = refused.value.advice[0].manual.splitlines()[1]
     assert ways(kube, "root") == {"secret": apply}
     assert "new" not in follow(apply).summary
-    assert (accepted_by(Credentials(old.user, "second")), accepted_by(old)) == (3, 0)
+    assert (accepted_by(login_as(old.user, "second")), accepted_by(old)) == (3, 0)
     assert kube.get("secrets", "demo-secret") == edited
 
 
@@ -460,5 +461,5 @@ def test_hashes_agree_with_the_server(group: list[Server], storage: str) -> None
         query(
             connection, "ALTER USER hashed IDENTIFIED WITH caching_sha2_password AS %s", [hash_like(stored[0][0], "x")]
         )
-        assert accepts(THREE[0], Credentials("hashed", "x"))
+        assert accepts(THREE[0], login_as("hashed", "x"))
         query(connection, "DROP USER hashed")

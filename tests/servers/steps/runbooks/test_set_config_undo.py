@@ -8,7 +8,6 @@ import mysql.connector
 import pytest
 
 from steps.clients.mysql import connection
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config.stored import StoredConfig
 from steps.core.errors import Temporary
@@ -18,9 +17,10 @@ from steps.runbooks.set_config.apply import SavedVariable
 from steps.runbooks.set_config.plan import MemberSettings, Plan
 from steps.runbooks.set_config.settings import parse
 from steps.runbooks.set_config.survey import too_big
+from tests.help.mysql.login import login_as
 from tests.help.runbooks.reap import kube as kube  # Imported as a pytest fixture.
 
-ROOT = Credentials("root", "only-for-tests")
+ROOT = login_as("root", "only-for-tests")
 FILES = StoredConfig(None, "")
 
 

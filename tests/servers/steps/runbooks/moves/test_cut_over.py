@@ -5,7 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from steps.clients.mysql.connection import Credentials, query, session
+from steps.clients.mysql.connection import query, session
 from steps.cluster.locks import cluster_lock
 from steps.core import advice
 from steps.core.errors import Refused, StepError, Temporary
@@ -16,6 +16,7 @@ from steps.runbooks.cut_over import comparison, step
 from steps.runbooks.reap.step import reap
 from tests.help import PROJECT
 from tests.help.mysql.group import ROOT
+from tests.help.mysql.login import login_as
 from tests.help.mysql.moving_shop import MOVER, imitate_rds, restart, sql
 from tests.help.runbooks.moves import can_write, compare, follow, interrupted, kill_after, migrate, switch
 from tests.help.suite.selection import soak_but
@@ -159,7 +160,7 @@ def test_last_changes_arrive_without_a_second_comparison(sides, monkeypatch):
     assert "2 rows in 4 tables equal the source" in done.summary
     assert all(text in done.html.read_text() for text in ("2 rows in 4 tables", done.address, "DROP USER"))
     assert sql(
-        sides.target, "INSERT shop.fixed () VALUES ()", "SELECT LAST_INSERT_ID()", login=Credentials("last", "x")
+        sides.target, "INSERT shop.fixed () VALUES ()", "SELECT LAST_INSERT_ID()", login=login_as("last", "x")
     ) == [(91,)]
     again = compare(dry_run=False)
     assert not again.needs_approval and switch().write_downtime_seconds == done.write_downtime_seconds
@@ -267,7 +268,7 @@ def test_xa_transaction_stops_the_cut_over_until_it_has_ended(sides, monkeypatch
 @pytest.mark.variation
 def test_sessions_that_read_only_does_not_bind_are_refused_unless_accepted(sides):
     imitate_rds(sides.source)
-    provider = Credentials("azure_superuser", "secret")
+    provider = login_as("azure_superuser", "secret")
     sql(sides.source, "CREATE USER azure_superuser IDENTIFIED BY 'secret'", "GRANT SUPER ON *.* TO azure_superuser")
     sql(sides.source, "GRANT CONNECTION_ADMIN ON *.* TO rds_superuser_role", "SET GLOBAL read_only = 1")
     with ExitStack() as stack:

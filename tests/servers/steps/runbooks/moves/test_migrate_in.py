@@ -11,7 +11,7 @@ import pytest
 from steps.backups.dumping import dump
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.mysql import driver
-from steps.clients.mysql.connection import Credentials, query, session
+from steps.clients.mysql.connection import query, session
 from steps.cluster.state.facts.values import Volume
 from steps.cluster.state.move_channel import FOR_CHANNEL
 from steps.core import advice
@@ -21,6 +21,7 @@ from steps.migration.ending import maintain
 from steps.migration.source import Schemas, SourceServer
 from steps.runbooks.migrate_in import preflight, step
 from tests.help.mysql.group import ROOT
+from tests.help.mysql.login import login_as
 from tests.help.mysql.moving_shop import open_shop, repeating, restart, source_server, sql
 from tests.help.mysql.tls import issued, write_files
 from tests.help.programs.needed_programs import require
@@ -291,7 +292,7 @@ def test_selected_schemas_are_followed_even_if_they_are_new(sides, selection):
 
 @pytest.mark.variation
 def test_accounts_arrive_with_their_changes_and_own_accounts_stay(sides):
-    own, odd = Credentials("own", "of-the-target"), Credentials("o'd`d% é", "odd")
+    own, odd = login_as("own", "of-the-target"), login_as("o'd`d% é", "odd")
     name = "`o'd``d% é`"
     sql(sides.target, f"CREATE USER own IDENTIFIED BY '{own.password}'", "GRANT ALL ON shop.* TO own")
     sql(

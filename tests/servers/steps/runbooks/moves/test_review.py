@@ -3,8 +3,8 @@
 import pytest
 
 from steps.backups.scratch import cluster as scratch_cluster
-from steps.clients.mysql.connection import Credentials
 from steps.core.errors import BadParameters, Refused, StepError
+from tests.help.mysql.login import login_as
 from tests.help.mysql.moving_shop import sql
 from tests.help.runbooks.moves import can_write, compare, migrate, switch
 
@@ -26,7 +26,7 @@ def test_host_map_refuses_mistakes_and_widens_only_what_it_names(sides):
     with pytest.raises(Refused, match="app@localhost would log in as app@%.*cannot log in: ops@localhost:"):
         compare()
     assert "cannot log in: ops@localhost" in " ".join(switch(accept="logins").summary.split())
-    assert can_write(sides.target, Credentials("cms", "x")) and not can_write(sides.target, Credentials("ops", "x"))
+    assert can_write(sides.target, login_as("cms", "x")) and not can_write(sides.target, login_as("ops", "x"))
 
 
 def test_move_continues_without_a_scratch_server_and_names_what_is_rejected(sides, monkeypatch):

@@ -5,10 +5,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from steps.clients.mysql.connection import Credentials
 from steps.core.errors import Refused
 from steps.migration.ending import maintain
 from steps.runbooks.repair_cluster.step import repair_cluster
+from tests.help.mysql.login import login_as
 from tests.help.mysql.moving_shop import MOVER, heartbeat, imitate_rds, open_shop, repeating, restart, sql
 from tests.help.runbooks.moves import both_sides, call, can_write, compare, follow, migrate, switch
 from tests.help.suite.selection import soak_but
@@ -49,7 +49,7 @@ def deploy(source):
         "SET binlog_transaction_compression = ON",
         f"UPDATE shop.{name} SET value = value + 1",
     )
-    return Credentials(name, "second")
+    return login_as(name, "second")
 
 
 @pytest.mark.parametrize("kind", soak_but(SOURCES[:1], SOURCES))

@@ -17,12 +17,13 @@ from steps.backups.loading import indexes as load_indexes
 from steps.backups.loading import objects as load_objects
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import RestoreOutputs, check_empty, restore_from
-from steps.clients.mysql.connection import Credentials, query, session
+from steps.clients.mysql.connection import query, session
 from steps.core.errors import Refused, StepError, Temporary
 from tests.help.backups.sample_dump import SAMPLE_DUMP, SUMS, BreakingSource, assert_restored, phase
 from tests.help.killing import Killed
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import MEMBER, ROOT, Server, free_ports
+from tests.help.mysql.login import login_as
 from tests.help.runbooks.replace import die_at
 from tiphys.local.mysql import packages as mysql_packages
 
@@ -142,7 +143,7 @@ def test_empty_check_refuses_used_cluster_but_allows_interrupted_restore(connect
 
 def test_wrong_password_is_reported_as_permanent_error(connection: Any) -> None:
     with pytest.raises(StepError, match=r"denied access to user 'root'.*Compare the cluster's Secret") as caught:
-        restore_from(FolderSource(SAMPLE_DUMP), Target(MEMBER, Credentials("root", "wrong")), name="x", only=[])
+        restore_from(FolderSource(SAMPLE_DUMP), Target(MEMBER, login_as("root", "wrong")), name="x", only=[])
     assert "wrong" not in str(caught.value) and not isinstance(caught.value, Temporary)
     assert not query(connection, "SHOW DATABASES LIKE 'shop'")
 

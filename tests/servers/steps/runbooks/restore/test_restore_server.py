@@ -399,6 +399,7 @@ from steps.backups.loading.chunk_stream import RowBatches
 from steps.backups.restoring.load import restore_from
 from steps.backups.dump_format.source import FolderSource
 from steps.clients.mysql.connection import Credentials
+from steps.clients.mysql.tls import AnyCertificate
 
 address, user, password, folder = sys.argv[1:]
 load_rows.TRANSACTION_BYTES = 30_000
@@ -409,7 +410,8 @@ def slowly(self, size=-1, /):
     return read(self, min(size, 4096))
 
 RowBatches.read = slowly
-restore_from(FolderSource(Path(folder)), load_rows.Target(address, Credentials(user, password)), name="v", only=[])
+login = Credentials(user, password, AnyCertificate())
+restore_from(FolderSource(Path(folder)), load_rows.Target(address, login), name="v", only=[])
 """
 
 
