@@ -70,7 +70,10 @@
     auto-repair: The same switch for [automatic repairs](advice.md#automatic-repairs).
     max-concurrent-runs: The number of [slots](safety.md#locks) for work across all clusters.
     max-concurrent-dry-runs: The number of slots for dry runs.
-    require-encryption: "`on` [refuses unencrypted data](backups.md#require-encryption). An invalid value counts as `on`."
+    require-encryption: >-
+      `on` [refuses unencrypted data](backups.md#require-encryption) even before a key has been used. An invalid value
+      counts as `on`.
+    retired-backup-key: The fingerprint of the last key, to [stop encrypting](backups.md#stop-encrypting).
     clone-networks: >-
       Further addresses or networks, separated by commas, that may clone a backup during a
       [physical restore](physical-backups.md#restore-a-physical-backup). A service mesh or NAT can make this necessary.
@@ -115,6 +118,7 @@
     tiphys-notify-state: The problems that were reported, and the notifications that are not delivered yet.
     tiphys-triggerable: The runbooks and parameters that an alert may start and set.
     tiphys-automation: The last scheduled backup and the recent automatic repairs of each cluster.
+    tiphys-encryption: "`used-key` is the fingerprint of the last [backup key](backups.md#require-encryption) in use."
     tiphys-dropped-events: The number of [dead letters](webhook.md#delivery-and-dead-letters) that `reap` has dropped.
     tiphys-probe: The last [test event](webhook.md#the-trigger-check) that each Sensor received.
     tiphys-calendar: The calendar's last events. Its key `starts-game-days` keeps `weekly-game-day` from starting any.
@@ -179,7 +183,7 @@
     backupVolume.image: Another versitygw image, with its tag.
     backupVolume.createSecret: Create the S3 Secret with generated keys. Disable this with Argo CD.
     backupKey.existingSecret: >-
-      Another name for the Secret `tiphys-backup-key`. **If it does not exist, backups are not encrypted.**
+      Another name for the Secret `tiphys-backup-key`. Backups are encrypted only once it exists.
     artifactRepository.bucket: The bucket for [reports](helm.md#reports).
     artifactRepository.endpoint: Its server's URL. The default is AWS.
     artifactRepository.region: Its region.
@@ -250,6 +254,9 @@
     S3_PREFIX: The setting `s3-prefix`.
     TIPHYS_INSTALLATION_ID: The setting `installation-id`.
     TIPHYS_REQUIRE_ENCRYPTION: The setting `require-encryption`.
+    TIPHYS_RETIRED_BACKUP_KEY: The setting `retired-backup-key`.
+    TIPHYS_USED_BACKUP_KEY: The fingerprint in the ConfigMap `tiphys-encryption`.
+    TIPHYS_UNENCRYPTED_ACCEPTED: Set by a step for itself if its run has `accept=unencrypted`.
     TIPHYS_BACKUP_KEY_PASSED: Set for a step that receives the backup keys, even if there are none.
     TIPHYS_COMMON_LABELS: The value `commonLabels` as JSON.
     TIPHYS_CLONE_NETWORKS: The setting `clone-networks`.
