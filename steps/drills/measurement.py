@@ -157,8 +157,6 @@ def to_json(measurement: Measurement) -> dict[str, Any]:
         return index[view]
 
     shallow = {STORED_NAMES.get(f.name, f.name): getattr(measurement, f.name) for f in dataclasses.fields(measurement)}
-    if not measurement.ended_sessions:
-        del shallow["ended_sessions"]  # Earlier releases reject an unknown key.
     return {
         "schema": SCHEMA,
         **shallow,

@@ -11,10 +11,8 @@ from steps.clients.kube import workflows
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY, OUT_OF_MEMORY, describe, failure_of, failures_of, is_generic
 from steps.clients.kube.metadata import Meta
-from steps.clients.kube.workflows import FAILED, OVER, nodes_of, outputs_of, supplied_parameters, suspended_nodes
+from steps.clients.kube.workflows import FAILED, OVER, nodes_of, supplied_parameters, suspended_nodes
 from steps.core import timestamps
-
-__all__ = ["nodes_of", "outputs_of", "supplied_parameters", "suspended_nodes"]
 
 _CHILD_FAILED = re.compile(r"child '(.+)' failed")
 

@@ -19,7 +19,8 @@ from typing import NamedTuple
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.binlogs.statements.definition import Definition, alter_definition, create_definition
 from steps.backups.binlogs.statements.statement import Statement, parse
-from steps.backups.catalog.listing import Backup, finished_backups
+from steps.backups.catalog.listing import finished_backups
+from steps.backups.catalog.model import Backup
 from steps.backups.dump_format import ddl_reader
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import read_plan

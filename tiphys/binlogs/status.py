@@ -9,8 +9,8 @@ from typing import Any
 from steps.backups.binlogs.archive.documents import Gap, iso
 from steps.backups.binlogs.archive.layout import Extent
 from steps.backups.binlogs.archive.spans import Span, recoverable_spans, span_of
-from steps.backups.catalog.listing import Backup, Catalog
 from steps.backups.catalog.missing_files import lacking_files
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.status.keys import UsableKeys, limited_to_keys, needed_keys, why_unusable
 from steps.backups.status.stored_pieces import with_losses_after
 from steps.clients.s3.bucket import Bucket

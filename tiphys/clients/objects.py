@@ -67,7 +67,6 @@ class Kube(Cluster):
         # `Cluster.__init__` would load the kubeconfig and run its login plugin again.
         self.where = cluster.where
         self._connection = cluster._connection
-        self.cluster = cluster  # Only callers of earlier releases use it.
         self.namespace = namespace
         self._resources: dict[str, list[Resource]] = {}
         self._lock = threading.Lock()
@@ -75,8 +74,7 @@ class Kube(Cluster):
     def in_namespace(self, namespace: str) -> Kube:
         """Return a client for another namespace that shares this connection. "" means this namespace."""
         other = copy.copy(self)
-        other.cluster = copy.copy(self.cluster)
-        other.namespace = other.cluster.namespace = namespace or self.namespace
+        other.namespace = namespace or self.namespace
         return other
 
     def call(self, method: str, path: str, body: Object | None = None, **more: Any) -> Object:

@@ -20,7 +20,7 @@ from tiphys.runs.printed import submit_command
 
 if TYPE_CHECKING:
     from steps.backups.binlogs.archive.spans import Span
-    from steps.backups.catalog.listing import Backup, Catalog
+    from steps.backups.catalog.model import Backup, Catalog
     from steps.backups.catalog.retention import Decision
     from steps.backups.mirror.location import Location
     from steps.clients.s3.bucket import Bucket

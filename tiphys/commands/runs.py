@@ -15,11 +15,11 @@ import click
 
 from eventsources.scopes import SCOPES, route_scopes
 from steps.clients.kube.api import Object
-from steps.clients.kube.workflows import instance_labels
+from steps.clients.kube.workflows import instance_labels, outputs_of
 from steps.core.polling import now, poll
 from steps.core.terminal import escape_controls, unescaped
 from tiphys.argo.arguments import declared, errors_by_rules, scheduled, workflow
-from tiphys.argo.nodes import outputs_of, phase_of
+from tiphys.argo.nodes import phase_of
 from tiphys.clients.cluster import Cluster, address, is_internal
 from tiphys.commands import completion
 from tiphys.errors import Forbidden, NotFound, ToolError, Unreachable

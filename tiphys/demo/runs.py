@@ -13,10 +13,10 @@ from typing import Any
 from urllib3.exceptions import HTTPError
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.workflows import OVER
+from steps.clients.kube.workflows import OVER, outputs_of
 from steps.core.polling import poll
 from tiphys.argo.arguments import workflow
-from tiphys.argo.nodes import outputs_of, phase_of, rows, waits_for
+from tiphys.argo.nodes import phase_of, rows, waits_for
 from tiphys.clients.cluster import Address, Cluster
 from tiphys.errors import NotFound, ToolError, Unreachable
 from tiphys.local.platform.access import WEBHOOK_KEY, WEBHOOK_SECRET

@@ -8,10 +8,11 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 
-from steps.clients.s3.bucket import Bucket, ObjectExists, Upload
+from steps.clients.s3.bucket import Bucket, ObjectExists
 from steps.clients.s3.conditional import NO_OVERWRITES
 from steps.clients.s3.inventory import delete_objects, list_page, list_uploads
 from steps.clients.s3.settings import CONFIG_MAP, Settings
+from steps.clients.s3.upload import Upload
 from steps.core.errors import StepError, Temporary
 from tiphys.clients.objects import Kube
 from tiphys.clients.s3 import open_bucket

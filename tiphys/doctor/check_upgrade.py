@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from steps.backups.binlogs.archive.incomplete import lenient_archives_of
 from steps.backups.binlogs.archive.key_periods import key_periods
 from steps.backups.catalog.listing import read_catalog
-from steps.backups.encryption import PLAIN, SECRET
+from steps.backups.encryption import PLAIN
+from steps.backups.key_policy import SECRET
 from steps.backups.status.keys import needed_keys
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta

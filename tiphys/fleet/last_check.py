@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from steps.backups.catalog.listing import FAIL, PASS
+from steps.backups.catalog.verifications import FAIL, PASS
 from steps.clients.kube.api import Object
 from tiphys.fleet.row import Result, Row
 from tiphys.fleet.runs import last_metrics

@@ -8,7 +8,8 @@ from typing import Any
 
 from steps.backups.binlogs.archive.spans import Span, gtids_of, span_of
 from steps.backups.catalog.estimate import RecoveryEstimate, estimate_recovery
-from steps.backups.catalog.listing import FAIL, Backup, Catalog
+from steps.backups.catalog.model import Backup, Catalog
+from steps.backups.catalog.verifications import FAIL
 from steps.clients.s3.bucket import Bucket
 from tiphys.binlogs.reading import read_extents
 

@@ -21,16 +21,17 @@ from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.backups.binlogs.archive.spans import Span, recoverable_spans, span_of
 from steps.backups.catalog.bases import with_base_problem
-from steps.backups.catalog.listing import FAIL, PASS, VERIFICATIONS, Backup, parse_backup, read_head
+from steps.backups.catalog.listing import parse_backup, read_head
+from steps.backups.catalog.model import Backup
 from steps.backups.catalog.origin import cluster_of
-from steps.backups.catalog.verifications import read_verifications
+from steps.backups.catalog.verifications import FAIL, PASS, VERIFICATIONS, read_verifications
 from steps.backups.documents import InvalidDump
 from steps.backups.encryption import PLAIN
 from steps.backups.status.keys import UsableKeys, can_roll_forward, with_key_gaps
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import CONCURRENCY, list_objects
-from steps.clients.s3.retry import ObjectUnreadable
+from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable
 from steps.clients.s3.settings import Settings
 from steps.core.errors import StepError
 from steps.core.timestamps import require_time

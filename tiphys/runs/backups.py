@@ -8,8 +8,9 @@ from datetime import datetime
 from textwrap import wrap
 from typing import Any
 
-from steps.backups.catalog.listing import Backup, Catalog, UnfinishedBackup, Verification
+from steps.backups.catalog.model import Backup, Catalog, UnfinishedBackup
 from steps.backups.catalog.retention import Decision, decide
+from steps.backups.catalog.verifications import Verification
 from steps.backups.dump_format.manifest import Manifest
 from steps.backups.physical.stored import Recording
 from steps.backups.pruning.candidates import candidates_of

@@ -20,7 +20,7 @@ from rich.tree import Tree
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY, next_of
-from steps.clients.kube.workflows import OVER
+from steps.clients.kube.workflows import OVER, outputs_of
 from steps.core import advice
 from steps.core.polling import poll
 from steps.core.terminal import escape_controls, unescaped
@@ -29,7 +29,6 @@ from tiphys.argo.nodes import (
     Row,
     cause_of,
     compact_duration,
-    outputs_of,
     phase_of,
     readable_message,
     rows,

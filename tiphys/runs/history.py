@@ -6,8 +6,9 @@ import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 
 from steps.backups.binlogs.archive.documents import DamagedArchive, decode
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.parallel import map_ahead
+from steps.clients.s3.retry import ObjectNotFound
 from steps.cluster.model.origin import describe_origin
 from steps.core.text import WIDTH
 from steps.orchestration.notify.run import Run

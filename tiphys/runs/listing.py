@@ -10,12 +10,12 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
-from steps.clients.kube.workflows import CRON_LABEL, OVER
+from steps.clients.kube.workflows import CRON_LABEL, OVER, outputs_of
 from steps.cluster.model.origin import describe_person, trigger_of
 from steps.cluster.model.people import people_of
 from steps.core.text import WIDTH
 from steps.core.timestamps import parse_time
-from tiphys.argo.nodes import cause_of, compact_duration, outputs_of, phase_of, seconds_of, waits_for
+from tiphys.argo.nodes import cause_of, compact_duration, phase_of, seconds_of, waits_for
 from tiphys.argo.rules import describe_values, rules_by_parameter
 from tiphys.clients.cluster import is_internal
 

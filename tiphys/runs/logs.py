@@ -7,9 +7,9 @@ import threading
 from collections.abc import Callable
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.workflows import OVER
+from steps.clients.kube.workflows import OVER, nodes_of
 from steps.core.polling import poll
-from tiphys.argo.nodes import nodes_of, phase_of, pod_name, positions, step_name
+from tiphys.argo.nodes import phase_of, pod_name, positions, step_name
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import NotFound, ToolError
 from tiphys.runs.log_lines import without_executor

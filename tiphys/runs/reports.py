@@ -11,9 +11,10 @@ import click
 
 from steps.backups.sealed_report import SEALED, open_files
 from steps.clients.kube.api import Object
+from steps.clients.kube.workflows import nodes_of
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import StepError
-from tiphys.argo.nodes import nodes_of, phase_of
+from tiphys.argo.nodes import phase_of
 from tiphys.clients.cluster import Cluster
 from tiphys.clients.keyring import read_keyring
 from tiphys.clients.s3 import reports_bucket

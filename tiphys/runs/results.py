@@ -10,11 +10,11 @@ from rich.text import Text
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import failures_of, next_of
-from steps.clients.kube.workflows import nodes_of
+from steps.clients.kube.workflows import nodes_of, outputs_of
 from steps.core import advice
 from steps.core.errors import BadParameters, Refused
 from steps.core.text import format_bytes
-from tiphys.argo.nodes import compact_duration, outputs_of, phase_of
+from tiphys.argo.nodes import compact_duration, phase_of
 from tiphys.runs.reports import artifacts
 from tiphys.runs.sentences import is_dry_run, result_sentence
 from tiphys.runs.wrapping import fitted

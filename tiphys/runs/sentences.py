@@ -8,10 +8,10 @@ from contextlib import suppress
 import click
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.workflows import arguments_of, template_of
+from steps.clients.kube.workflows import arguments_of, outputs_of, template_of
 from steps.core.documents import lookup
 from steps.core.text import DRY_RUN, counted, format_bytes
-from tiphys.argo.nodes import outputs_of, phase_of
+from tiphys.argo.nodes import phase_of
 
 _Values = Mapping[str, str]
 """The outputs of a run, and the parameters that it was given."""

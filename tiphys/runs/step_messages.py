@@ -10,8 +10,9 @@ from urllib3.exceptions import HTTPError
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import backoff_reason
+from steps.clients.kube.workflows import outputs_of
 from steps.core.text import WIDTH
-from tiphys.argo.nodes import Row, outputs_of, rows, waits_for
+from tiphys.argo.nodes import Row, rows, waits_for
 from tiphys.clients.cluster import Cluster
 from tiphys.errors import ToolError, Unreachable
 from tiphys.runs.log_lines import StepMessage, error_in, newest, warnings_in

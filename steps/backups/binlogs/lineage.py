@@ -16,7 +16,7 @@ from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.commits import latest_commit, read_commits
 from steps.backups.binlogs.members import MemberLog, read_logs
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.core.errors import StepError, Temporary

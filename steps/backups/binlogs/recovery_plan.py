@@ -25,7 +25,8 @@ from steps.backups.binlogs.archive.spans import belongs_to, gtids_of, is_confirm
 from steps.backups.binlogs.member_pieces import MemberPieces
 from steps.backups.binlogs.summaries import Summaries
 from steps.backups.binlogs.time_search import TimeSearch
-from steps.backups.catalog.listing import FAIL, Backup
+from steps.backups.catalog.model import Backup
+from steps.backups.catalog.verifications import FAIL
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.encryption import PLAIN, Keyring, fingerprint_in, fingerprints_of
 from steps.clients.mysql.binlog.events import Transaction

@@ -12,7 +12,7 @@ from steps.backups.binlogs.archive.layout import Extent
 from steps.backups.binlogs.archive.prefetch import fetch_pieces
 from steps.backups.binlogs.archive.spans import gtids_of, is_confirmed, span_of
 from steps.backups.binlogs.lineage import snapshot_deadline
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.core.log import progress
 
 

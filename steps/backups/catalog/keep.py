@@ -15,9 +15,9 @@ from steps.backups.catalog.verifications import VERIFICATIONS
 from steps.backups.documents import InvalidDump, dumps, loads
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import server_time
-from steps.clients.s3.retry import ObjectUnreadable
+from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.timestamps import format_time, require_time

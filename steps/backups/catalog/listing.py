@@ -19,14 +19,12 @@ from steps.backups.catalog.keep import Keep, read_keeps, released_key
 from steps.backups.catalog.missing_files import from_first_intact
 from steps.backups.catalog.model import Backup, Catalog, UnfinishedBackup
 from steps.backups.catalog.origin import (
-    BACKUP_NAME,
     NAMESPACE_FIELD,
-    OPERATOR_REQUESTS,
     OWNER_FIELD,
     origin_of,
     read_origin,
 )
-from steps.backups.catalog.verifications import FAIL, PASS, VERIFICATIONS, Verification, latest_of, read_verifications
+from steps.backups.catalog.verifications import VERIFICATIONS, Verification, latest_of, read_verifications
 from steps.backups.documents import InvalidDump, loads
 from steps.backups.dump_format import freshness
 from steps.backups.dump_format.layout import backup_prefix
@@ -44,34 +42,14 @@ from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import HOW_TO_ACCEPT, plain_refusal
 from steps.backups.key_policy import requires_encryption
 from steps.clients.kube.installation import installation_id
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import CONCURRENCY, OpenUpload, list_objects, list_uploads, server_time
-from steps.clients.s3.retry import ObjectUnreadable, is_denied
+from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable, is_denied
 from steps.core.advice import manual
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log
 from steps.core.timestamps import require_time
-
-__all__ = [
-    "BACKUP_NAME",
-    "FAIL",
-    "HEAD_BYTES",
-    "NAMESPACE_FIELD",
-    "OPERATOR_REQUESTS",
-    "PASS",
-    "VERIFICATIONS",
-    "Backup",
-    "Catalog",
-    "UnfinishedBackup",
-    "Verification",
-    "find_backup",
-    "finished_backups",
-    "parse_backup",
-    "read_catalog",
-    "read_head",
-    "read_verifications",
-]
 
 HEAD_BYTES = 16 * 1024
 """Size of the first read of tiphys.json. The summary fields precede the tables and files."""

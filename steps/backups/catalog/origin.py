@@ -11,8 +11,8 @@ from steps.backups.documents import InvalidDump, loads
 from steps.backups.dump_format.layout import DONE, INSTANCE, backup_prefix
 from steps.backups.encryption import MAGIC
 from steps.clients.kube.installation import installation_id
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
-from steps.clients.s3.retry import ObjectUnreadable
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable
 
 OPERATOR_REQUESTS = "asked"
 """Bucket folder with one marker object for each unfinished backup that is encrypted or made by the operator."""

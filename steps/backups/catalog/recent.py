@@ -3,7 +3,8 @@
 from collections.abc import Iterator
 
 from steps.backups.catalog.bases import with_base_problems
-from steps.backups.catalog.listing import Backup, parse_backup, read_head
+from steps.backups.catalog.listing import parse_backup, read_head
+from steps.backups.catalog.model import Backup
 from steps.backups.catalog.origin import cluster_of
 from steps.backups.catalog.verifications import VERIFICATIONS, read_verifications
 from steps.clients.s3.bucket import Bucket

@@ -9,9 +9,9 @@ from datetime import UTC, datetime
 from typing import Any
 
 from steps.backups.documents import InvalidDump, dumps, loads
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import CONCURRENCY, list_objects
-from steps.clients.s3.retry import ObjectUnreadable
+from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable
 from steps.core.log import log
 from steps.core.threads import map_in_threads
 from steps.core.timestamps import require_time

@@ -23,8 +23,9 @@ from steps.backups.encryption import (
     read_to_end,
     stored_offset,
 )
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.download import ObjectStream
+from steps.clients.s3.retry import ObjectNotFound
 from steps.core.errors import StepError
 
 

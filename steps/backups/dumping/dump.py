@@ -10,8 +10,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from steps.backups.catalog.listing import OPERATOR_REQUESTS
-from steps.backups.catalog.origin import origin_fields
+from steps.backups.catalog.origin import OPERATOR_REQUESTS, origin_fields
 from steps.backups.documents import dumps
 from steps.backups.dump_format import ddl_writer, layout
 from steps.backups.dump_format.columns import decoders

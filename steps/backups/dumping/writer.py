@@ -21,9 +21,10 @@ from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format.result_set import Block
 from steps.backups.dump_format.row_hash import RowHash
 from steps.backups.encryption import Cipher
-from steps.clients.s3.bucket import Bucket, ObjectExists, Upload
+from steps.clients.s3.bucket import Bucket, ObjectExists
 from steps.clients.s3.inventory import delete_objects
 from steps.clients.s3.time_limits import EARLY_RETRIES, short_time_limits
+from steps.clients.s3.upload import Upload
 from steps.core.errors import StepError
 from steps.core.log import log
 

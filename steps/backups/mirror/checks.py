@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 
-from steps.backups.catalog.listing import Catalog
+from steps.backups.catalog.model import Catalog
 from steps.backups.mirror.status import MirrorStatus, mirror_name, read_statuses
 from steps.backups.status.backups import format_age
 from steps.clients.s3.bucket import Bucket

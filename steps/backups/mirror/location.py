@@ -3,7 +3,7 @@
 import hashlib
 from dataclasses import dataclass
 
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.backups.mirror import record
 from steps.clients.kube.installation import installation_id
 from steps.clients.s3.bucket import Bucket

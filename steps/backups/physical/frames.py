@@ -16,7 +16,7 @@ import zstandard
 from steps.backups.dump_format.source import Stream
 from steps.backups.encryption import DecryptionError
 from steps.backups.physical.protocol import Buffer, Stage
-from steps.clients.s3.bucket import ObjectNotFound
+from steps.clients.s3.retry import ObjectNotFound
 from steps.core.errors import StepError
 
 HEADER = struct.Struct("<IIII")

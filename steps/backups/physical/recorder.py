@@ -44,7 +44,7 @@ from steps.backups.physical.stored import (
     Recording,
 )
 from steps.clients.mysql.connection import Connection
-from steps.clients.s3.bucket import Upload
+from steps.clients.s3.upload import Upload
 from steps.core import polling
 from steps.core.errors import Refused, StepError
 

@@ -24,7 +24,7 @@ from steps.backups.physical.base import Base
 from steps.backups.physical.delta import DeltaCodec, WrongBlock
 from steps.backups.physical.frames import DamagedObject, read_exactly, read_frame, reporting_damage
 from steps.backups.physical.protocol import DESCRIPTOR_FORMAT, VERSION, Stage, State
-from steps.clients.s3.bucket import ObjectNotFound
+from steps.clients.s3.retry import ObjectNotFound
 from steps.core.errors import StepError
 
 PARAMETERS = "parameters.zst"

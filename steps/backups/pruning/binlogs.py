@@ -23,16 +23,17 @@ from datetime import UTC, datetime, timedelta
 from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive
 from steps.backups.binlogs.archive.layout import HISTORY, START, STATUS, Archive, read_archive
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
-from steps.backups.catalog.listing import Backup, Catalog, read_catalog
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.origin import cluster_of
 from steps.backups.dump_format import layout
 from steps.backups.pruning.ownership import Ownership
 from steps.backups.pruning.pieces import PieceSearch, objects_of_history, objects_of_pieces
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER as BACKUPS_FOLDER
 from steps.clients.s3.inventory import StoredObject, abort_upload, delete_objects, list_objects, list_uploads
 from steps.clients.s3.refusals import optional_write
-from steps.clients.s3.retry import ObjectUnreadable, StorageFull
+from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable, StorageFull
 from steps.core.log import Progress, log, progress
 
 GRACE = timedelta(days=1)

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from steps.backups.catalog.bases import dependents_of
 from steps.backups.catalog.earlier_clusters import earlier_series
 from steps.backups.catalog.idle_groups import covers, successors
-from steps.backups.catalog.listing import Backup, Catalog
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.retention import Candidate
 
 

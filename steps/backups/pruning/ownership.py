@@ -15,13 +15,13 @@ from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.archive.installations import history_name_of
 from steps.backups.binlogs.archive.layout import HISTORY, STATUS, Archive, read_archive
-from steps.backups.catalog.listing import Backup, Catalog
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.documents import InvalidDump, loads
 from steps.backups.mirror.record import MirrorRecords
 from steps.backups.pruning.record import UNKNOWN, PruneRecord, read_records
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_objects
-from steps.clients.s3.retry import ObjectUnreadable
+from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable
 
 
 @dataclass

@@ -18,16 +18,18 @@ from steps.backups.catalog.bases import dependents_of
 from steps.backups.catalog.json_head import head_of
 from steps.backups.catalog.keep import keep_key, read_keeps
 from steps.backups.catalog.leases import REMOVING, active_leases
-from steps.backups.catalog.listing import HEAD_BYTES, OPERATOR_REQUESTS, UnfinishedBackup, read_catalog
+from steps.backups.catalog.listing import HEAD_BYTES, read_catalog
+from steps.backups.catalog.model import UnfinishedBackup
+from steps.backups.catalog.origin import OPERATOR_REQUESTS
 from steps.backups.catalog.retention import Decision, RetentionRules
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import DONE, INSTANCE, backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.pruning.ownership import Ownership
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import OpenUpload, abort_upload, delete_objects, server_time
 from steps.clients.s3.refusals import optional_write
-from steps.clients.s3.retry import ObjectUnreadable, StorageFull
+from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable, StorageFull
 from steps.core.log import log
 from steps.core.timestamps import require_time
 

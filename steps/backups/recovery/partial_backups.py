@@ -7,8 +7,9 @@ from collections.abc import Sequence
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.recovery_plan import holds_more
-from steps.backups.catalog.listing import FAIL, Backup
 from steps.backups.catalog.missing_files import has_all_files
+from steps.backups.catalog.model import Backup
+from steps.backups.catalog.verifications import FAIL
 from steps.clients.s3.bucket import Bucket
 from steps.core.log import log
 

@@ -11,7 +11,7 @@ from steps.backups.binlogs.archive.history_choice import check_is_current
 from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.lineage import why_not_following
 from steps.backups.binlogs.members import read_logs
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.backups.status.binlogs import binlog_status
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials

@@ -27,8 +27,9 @@ from steps.backups.binlogs.recovery_plan import (
 from steps.backups.binlogs.values import parse_gtid, parse_gtids, parse_moment
 from steps.backups.catalog.earlier_clusters import warn_of_earlier_clusters
 from steps.backups.catalog.foreign_dumps import is_foreign
-from steps.backups.catalog.listing import Backup, Catalog, find_backup, read_catalog
+from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.missing_files import from_first_intact, has_all_files
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.encryption import Keyring
 from steps.backups.mirror.location import Location
 from steps.backups.recovery.partial_backups import log_choice

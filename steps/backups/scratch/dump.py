@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import ClassVar
 
-from steps.backups.catalog.listing import OPERATOR_REQUESTS
+from steps.backups.catalog.origin import OPERATOR_REQUESTS
 from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source, Source

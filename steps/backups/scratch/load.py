@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 
 from steps.backups.catalog.leases import read_lease
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.dump_format.source import Source
 from steps.backups.key_policy import accepted

@@ -10,7 +10,7 @@ from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.recovery_plan import RecoveryPlan, RecoveryTarget, plan_recovery
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.backups.encryption import Keyring
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding.baseline import continuing, read_baseline

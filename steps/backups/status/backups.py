@@ -21,7 +21,8 @@ from steps.core.submission import submit
 from steps.core.text import counted
 
 if TYPE_CHECKING:
-    from steps.backups.catalog.listing import Catalog, Verification
+    from steps.backups.catalog.model import Catalog
+    from steps.backups.catalog.verifications import Verification
     from steps.clients.s3.bucket import Bucket
     from steps.cluster.model.resource import Cluster
 

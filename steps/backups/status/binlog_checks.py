@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from steps.backups.binlogs.archive.documents import iso
-from steps.backups.catalog.listing import Catalog
+from steps.backups.catalog.model import Catalog
 from steps.backups.status.backups import BackupStatus
 from steps.backups.status.binlogs import GRACE, BinlogStatus, read_binlog_status
 from steps.backups.status.keys import usable_keys

@@ -9,8 +9,9 @@ from datetime import datetime, timedelta
 from steps.backups.binlogs.archive.documents import Fork, Gap
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
-from steps.backups.catalog.listing import FAIL, Backup
+from steps.backups.catalog.model import Backup
 from steps.backups.catalog.recent import recent_backups
+from steps.backups.catalog.verifications import FAIL
 from steps.backups.status.keys import UsableKeys, limited_to_keys
 from steps.backups.status.stored_pieces import with_losses_after
 from steps.clients.s3.bucket import Bucket

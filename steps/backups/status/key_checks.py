@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from steps.backups.binlogs.archive.incomplete import lenient_archives_of
 from steps.backups.binlogs.archive.key_periods import KeyPeriod, key_periods
-from steps.backups.catalog.listing import Backup, Catalog
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.encryption import PLAIN, Keyring
 from steps.backups.key_policy import SECRET
 from steps.backups.status.backups import backup_status

@@ -11,7 +11,7 @@ from steps.backups.binlogs.archive.documents import Gap
 from steps.backups.binlogs.archive.key_periods import KeyPeriod, key_periods
 from steps.backups.binlogs.archive.layout import Extent
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of, span_of
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.backups.encryption import PASSED_VARIABLE, PLAIN, Keyring, fingerprint_in, fingerprints_of
 from steps.backups.key_policy import SECRET
 from steps.backups.status.stored_pieces import with_gaps

@@ -6,7 +6,7 @@ from contextlib import suppress
 from datetime import timedelta
 
 from steps.backups.catalog.estimate import RecoveryEstimate, estimate_recovery
-from steps.backups.catalog.listing import Catalog
+from steps.backups.catalog.model import Catalog
 from steps.backups.status.backups import BackupStatus
 from steps.backups.status.binlog_checks import Archiving
 from steps.cluster.health.finding import OK, WARNING, Finding

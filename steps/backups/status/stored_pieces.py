@@ -12,7 +12,7 @@ from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive, Gap,
 from steps.backups.binlogs.archive.incomplete import LenientArchive
 from steps.backups.binlogs.archive.layout import Archive, Extent, is_piece_key, piece_number
 from steps.backups.binlogs.archive.spans import gtids_of
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.clients.s3.inventory import StoredObject, list_objects
 from steps.clients.s3.parallel import map_ahead
 

@@ -4,7 +4,8 @@ import os
 from contextlib import closing
 
 from steps.clients.s3 import gateway
-from steps.clients.s3.bucket import Bucket, translate_errors
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import translate_errors
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
 from steps.cluster.health.storage import DISK_FULL, DISK_HIGH
 from steps.core.advice import Advice, manual

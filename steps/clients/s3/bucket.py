@@ -17,13 +17,11 @@ from steps.clients.s3.conditional import create_by_claims, enforces_conditions
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.layers import Layered
 from steps.clients.s3.parallel import THREADS
-from steps.clients.s3.retry import ObjectNotFound, http_status, translate_errors, with_retries
+from steps.clients.s3.retry import ObjectNotFound, http_status, with_retries
 from steps.clients.s3.settings import Settings
-from steps.clients.s3.upload import RequestBody, Sealer, Upload, check_crc32, md5_argument
+from steps.clients.s3.upload import RequestBody, check_crc32, md5_argument
 from steps.core.errors import StepError
 from steps.core.log import log
-
-__all__ = ["ObjectExists", "Bucket", "ObjectNotFound", "Sealer", "Upload", "translate_errors"]
 
 PART_BYTES = 8 * 1024 * 1024
 MAX_KEYS = 1000

@@ -53,7 +53,7 @@ def _sound_secondaries(context: FaultContext, topology: Topology) -> list[Member
     if not secondaries:
         raise Refused.because(["there is no ONLINE secondary that could become primary"])
     unsound = unsound_members(topology, context.credentials, context.switch_rules.accepted)
-    if reasons := switch_refusals(context.kube.namespace, context.cluster, secondaries, unsound):
+    if reasons := switch_refusals(context.cluster, secondaries, unsound):
         raise Refused.because(reasons)
     weights = election_weights(topology, context.credentials)
     queued = applier_queues(topology.primary, context.credentials)

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from contextlib import closing
 
 from steps.backups.binlogs.archive.layout import archives_of
-from steps.backups.catalog.listing import Backup, Catalog
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.status.backups import catalog_or_error
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden

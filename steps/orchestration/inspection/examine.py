@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass, replace
 
-from steps.backups.catalog.listing import Catalog
+from steps.backups.catalog.model import Catalog
 from steps.backups.mirror.checks import check_mirrors
 from steps.backups.status.backups import backup_status
 from steps.backups.status.binlog_checks import read_archiving

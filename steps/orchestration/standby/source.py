@@ -13,8 +13,9 @@ from steps.backups.binlogs.archive.layout import archives_of, gallop, read_archi
 from steps.backups.encryption import Keyring
 from steps.backups.mirror.location import Location
 from steps.clients.mysql.gtid import GtidSet, uuids_of
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_objects
+from steps.clients.s3.retry import ObjectNotFound
 from steps.cluster.model.standby_role import Role
 from steps.cluster.state.follower import Successor
 from steps.core.polling import now

@@ -15,7 +15,8 @@ from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.binlogs.commits import latest_commit
 from steps.backups.binlogs.lineage import compare_backup, snapshot_deadline
 from steps.backups.binlogs.members import MemberLog
-from steps.backups.catalog.listing import Backup, finished_backups
+from steps.backups.catalog.listing import finished_backups
+from steps.backups.catalog.model import Backup
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket, ObjectExists
 from steps.cluster.model.resource import Cluster

@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from steps.backups.catalog.leases import REMOVING, read_lease
-from steps.backups.catalog.listing import Backup, Catalog, read_catalog
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.verifications import FAIL
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import backup_prefix
@@ -17,7 +18,8 @@ from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import DecryptionError, Keyring
 from steps.backups.physical.base import Base
 from steps.backups.physical.stored import missing_object
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import ObjectNotFound
 from steps.core.text import counted, format_bytes
 
 BASE_AGE_DAYS = 7

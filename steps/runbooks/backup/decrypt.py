@@ -16,8 +16,9 @@ import click
 from steps.backups.dump_format.layout import DONE, backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
 from steps.backups.dump_format.source import S3Source, Source, read_all
-from steps.clients.s3.bucket import Bucket, Upload
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
+from steps.clients.s3.upload import Upload
 from steps.core.declare import option, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import progress

@@ -11,8 +11,7 @@ from datetime import UTC, datetime
 from importlib.metadata import version
 from typing import Any
 
-from steps.backups.catalog.listing import OPERATOR_REQUESTS
-from steps.backups.catalog.origin import origin_fields
+from steps.backups.catalog.origin import OPERATOR_REQUESTS, origin_fields
 from steps.backups.documents import dumps
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.freshness import Freshness

@@ -7,7 +7,8 @@ from contextlib import closing, suppress
 from steps.backups.binlogs.archive.documents import FOLDER
 from steps.backups.binlogs.archive.key_periods import key_periods
 from steps.backups.binlogs.archive.layout import archives_of
-from steps.backups.catalog.listing import Catalog, read_catalog
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.model import Catalog
 from steps.backups.encryption import Keyring, fingerprint_in
 from steps.backups.mirror.location import pulled_mirror
 from steps.backups.mirror.status import mirrored_clusters, read_statuses

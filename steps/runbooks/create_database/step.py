@@ -95,7 +95,7 @@ class _Found:
     unfinished: str | None
 
 
-class _CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found]):
+class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found]):
     declaration = RUNBOOK
     result = ""
 
@@ -297,4 +297,4 @@ def _refusal(reason: str, *advice: Advice) -> Plan[_Found]:
 @step(RUNBOOK.name, "change")
 def create_database(options: CreateDatabaseOptions) -> CreateDatabaseOutputs:
     """Create a database, an account with rights on only that database, and a Secret with the connection details."""
-    return _CreateDatabase(options).run()
+    return CreateDatabase(options).run()

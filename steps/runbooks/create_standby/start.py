@@ -13,7 +13,9 @@ from steps.backups.binlogs.archive.piece_file import cipher_of
 from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.impact.checks import read_copy
 from steps.backups.binlogs.values import parse_gtids
-from steps.backups.catalog.listing import FAIL, Backup, read_catalog
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.model import Backup
+from steps.backups.catalog.verifications import FAIL
 from steps.backups.encryption import Keyring, check_plain_allowed
 from steps.backups.restoring import stored_request
 from steps.clients.kube.pods import name_of

@@ -5,7 +5,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from steps.backups.binlogs.archive.spans import belongs_to
-from steps.backups.catalog.listing import Backup, finished_backups
+from steps.backups.catalog.listing import finished_backups
+from steps.backups.catalog.model import Backup
 from steps.backups.catalog.recent import recent_backups
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, Manifest

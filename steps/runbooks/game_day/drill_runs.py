@@ -11,7 +11,8 @@ from steps.clients.kube.errors import NotFound, Unreachable
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import is_over, phase_of
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import ObjectNotFound
 from steps.cluster.model.client import Kube
 from steps.core.errors import Refused
 from steps.core.log import log

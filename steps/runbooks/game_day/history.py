@@ -13,7 +13,8 @@ from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound
+from steps.clients.s3.bucket import Bucket, ObjectExists
+from steps.clients.s3.retry import ObjectNotFound
 from steps.core.log import log
 from steps.runbooks.game_day.plan import are_comparable
 

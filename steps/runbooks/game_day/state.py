@@ -8,7 +8,8 @@ from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import ObjectNotFound
 from steps.runbooks.game_day.plan import Entry
 
 FILE = "game-day.json"

@@ -82,7 +82,7 @@ class ImportOutputs:
     seconds: float = parameter("Seconds until every ONLINE member had applied all rows.", is_global=True)
 
 
-class _SqlImport(Change[ImportOptions, ImportOutputs, None]):
+class SqlImport(Change[ImportOptions, ImportOutputs, None]):
     declaration = RUNBOOK
 
     def __init__(self, options: ImportOptions) -> None:
@@ -193,7 +193,7 @@ class _SqlImport(Change[ImportOptions, ImportOutputs, None]):
 @step(RUNBOOK.name, "change")
 def import_sql(options: ImportOptions) -> ImportOutputs:
     """Check a SQL file, load it into staging schemas, and swap its tables in. Existing data is never overwritten."""
-    return _SqlImport(options).run()
+    return SqlImport(options).run()
 
 
 def summary(result: Result) -> list[str]:

@@ -14,8 +14,9 @@ from contextlib import closing
 
 from steps.backups.dump_format.source import Stream
 from steps.backups.encryption import Cipher, Keyring, check_plain_allowed
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.download import ObjectStream
+from steps.clients.s3.retry import ObjectNotFound
 from steps.clients.s3.upload import Upload
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import Progress

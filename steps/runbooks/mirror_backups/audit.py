@@ -10,11 +10,11 @@ from datetime import timedelta
 
 from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.binlogs.archive.layout import Extent
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.backups.dump_format.layout import backup_prefix
-from steps.clients.s3.bucket import MAX_KEYS, Bucket, ObjectNotFound
+from steps.clients.s3.bucket import MAX_KEYS, Bucket
 from steps.clients.s3.inventory import StoredObject, list_page, server_time
-from steps.clients.s3.retry import ObjectUnreadable
+from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable
 from steps.runbooks.mirror_backups.buckets import Sides, digest_of
 from steps.runbooks.mirror_backups.history import original_id
 

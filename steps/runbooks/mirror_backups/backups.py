@@ -3,14 +3,14 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.backups.catalog.origin import cluster_of
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.clients.mysql.gtid import GtidSet
-from steps.clients.s3.bucket import ObjectNotFound
 from steps.clients.s3.parallel import map_ahead
+from steps.clients.s3.retry import ObjectNotFound
 from steps.core.log import log, progress
 from steps.runbooks.mirror_backups.buckets import Copier, DamagedSource, Sides, rejecting_unreadable
 

@@ -6,8 +6,8 @@ from contextlib import suppress
 
 from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive
 from steps.backups.binlogs.archive.layout import HISTORY, Archive, Extent, read_archive
-from steps.backups.catalog.listing import Backup
-from steps.clients.s3.bucket import ObjectNotFound
+from steps.backups.catalog.model import Backup
+from steps.clients.s3.retry import ObjectNotFound
 from steps.core.errors import StepError, Temporary
 from steps.core.polling import now
 from steps.runbooks.mirror_backups.buckets import DamagedSource, Sides, rejecting_unreadable

@@ -8,13 +8,14 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 
 from steps.backups.mirror.record import MirrorRecords
-from steps.clients.s3.bucket import Bucket, ObjectExists, Upload
+from steps.clients.s3.bucket import Bucket, ObjectExists
 from steps.clients.s3.conditional import probe_key
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.inventory import server_time
 from steps.clients.s3.other_buckets import address_of
 from steps.clients.s3.retry import ObjectUnreadable, StorageFull, is_of_read
 from steps.clients.s3.signing import known_sha256
+from steps.clients.s3.upload import Upload
 from steps.core.errors import Refused, StepError
 
 BLOCK_BYTES = 1 << 20

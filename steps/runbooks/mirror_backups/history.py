@@ -19,10 +19,11 @@ from steps.backups.binlogs.archive.documents import DamagedArchive, History, Pie
 from steps.backups.binlogs.archive.layout import HISTORY, Archive, Extent, is_piece_key, read_archive
 from steps.backups.binlogs.archive.prefetch import fetch_pieces
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.backups.documents import dumps
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.parallel import map_ahead
+from steps.clients.s3.retry import ObjectNotFound
 from steps.core.log import log
 from steps.runbooks.mirror_backups.buckets import Copier, DamagedSource
 

@@ -13,8 +13,10 @@ from steps.backups.binlogs.archive.history_choice import target_span
 from steps.backups.binlogs.archive.installations import recovery_sources
 from steps.backups.binlogs.archive.layout import Extent
 from steps.backups.catalog.keep import Keep, write_keep
-from steps.backups.catalog.listing import VERIFICATIONS, Backup, Catalog, read_catalog
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.origin import cluster_of
+from steps.backups.catalog.verifications import VERIFICATIONS
 from steps.backups.mirror.record import MirrorRecord
 from steps.backups.mirror.status import MirrorStatus
 from steps.backups.status.backups import BACKUP_OVERDUE

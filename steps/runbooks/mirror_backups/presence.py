@@ -13,7 +13,8 @@ from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive, Piec
 from steps.backups.binlogs.archive.incomplete import LenientArchive
 from steps.backups.binlogs.archive.layout import HISTORY, Extent
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
-from steps.backups.catalog.listing import FAIL, Backup
+from steps.backups.catalog.model import Backup
+from steps.backups.catalog.verifications import FAIL
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.mirror.status import MirrorStatus

@@ -8,9 +8,11 @@ from datetime import datetime, timedelta
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.archive.layout import Archive, archives_of
 from steps.backups.catalog.leases import REMOVING, active_leases
-from steps.backups.catalog.listing import FAIL, VERIFICATIONS, Backup, read_catalog
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.model import Backup
 from steps.backups.catalog.origin import cluster_of
 from steps.backups.catalog.retention import RetentionRules, decide
+from steps.backups.catalog.verifications import FAIL, VERIFICATIONS
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.mirror.record import MirrorRecord
@@ -20,10 +22,10 @@ from steps.backups.pruning.ownership import Ownership
 from steps.backups.pruning.pieces import objects_of_pieces
 from steps.backups.pruning.record import UNKNOWN
 from steps.backups.pruning.removal import PrunePlan, apply
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import delete_objects, list_objects, list_uploads
-from steps.clients.s3.retry import StorageFull
+from steps.clients.s3.retry import ObjectNotFound, StorageFull
 from steps.runbooks.mirror_backups.buckets import Sides
 from steps.runbooks.mirror_backups.history import original_id
 

@@ -20,14 +20,11 @@ import click
 from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.catalog.idle_groups import idle_groups
 from steps.backups.catalog.leases import REMOVING, active_leases
-from steps.backups.catalog.listing import (
-    OPERATOR_REQUESTS,
-    VERIFICATIONS,
-    Catalog,
-    read_catalog,
-)
-from steps.backups.catalog.origin import cluster_of
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.model import Catalog
+from steps.backups.catalog.origin import OPERATOR_REQUESTS, cluster_of
 from steps.backups.catalog.retention import RetentionRules, RuleSource, decide
+from steps.backups.catalog.verifications import VERIFICATIONS
 from steps.backups.pruning.binlogs import PrunedHistory, prune_binlogs
 from steps.backups.pruning.candidates import candidates_of
 from steps.backups.pruning.ownership import Ownership

@@ -21,7 +21,8 @@ from steps.backups.restoring.stored_request import ANNOTATION, CHOSEN, Parameter
 from steps.backups.restoring.unfinished import UnfinishedRestore, continued_backup, read_unfinished
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.name_pattern import SCHEMA_LIST, TABLE_LIST, split_name, split_patterns
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import ObjectNotFound
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.resource import Cluster

@@ -118,7 +118,6 @@ class RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs
         original = identities(pending, restart_options.method)
         restart_options = replace(restart_options, original_identities=original)
         refusals = restart_refusals(
-            options.namespace,
             self.snapshot,
             self.credentials,
             pending,

@@ -155,7 +155,7 @@ def _action_without_trust(rotation: Rotation, workflow: str) -> Action:
     return Action.GENERATE
 
 
-def refusals(rotation: Rotation, action: Action, namespace: str = "") -> list[str]:
+def refusals(rotation: Rotation, action: Action) -> list[str]:
     """Return the reasons why the action would fail or lock a client out."""
     secret = rotation.secret
     if not rotation.stored:

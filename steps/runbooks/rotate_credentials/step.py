@@ -103,7 +103,7 @@ class _Found:
     warnings: Sequence[str]
 
 
-class _RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutputs, _Found]):
+class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutputs, _Found]):
     """The rotation of the selected accounts. Each method first checks what is still missing."""
 
     declaration = RUNBOOK
@@ -270,7 +270,7 @@ class _RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutpu
 @step(RUNBOOK.name, "change")
 def rotate_credentials(options: RotateCredentialsOptions) -> RotateCredentialsOutputs:
     """Change the passwords of root, the operator and the Routers. MySQL accepts both passwords during the change."""
-    return _RotateCredentials(options).run()
+    return RotateCredentials(options).run()
 
 
 def _selected_accounts(options: RotateCredentialsOptions) -> list[str]:

@@ -143,7 +143,7 @@ def plan(  # noqa: C901
         remaining = [member.pod for member in topology.secondaries if member.pod not in removed]
         if new_primary:
             actions.append(Action("move-primary", current.servers, new_primary))
-        elif reasons := switch_refusals(current.namespace, cluster, remaining, current.unsound):
+        elif reasons := switch_refusals(cluster, remaining, current.unsound):
             refusals += reasons
         else:
             refusals.append("none of the remaining members is ONLINE, so none can become the primary")

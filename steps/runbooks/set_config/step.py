@@ -214,7 +214,6 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
         if plan.restarts:
             options, static = self.options, ", ".join(sorted(plan.static))
             reasons = restart_refusals(
-                options.namespace,
                 self.snapshot,
                 self.credentials,
                 plan.restarts,

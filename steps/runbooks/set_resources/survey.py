@@ -89,9 +89,7 @@ def survey(
         )
     if change.restarts:
         pods = [server.pod for server in servers]
-        refusals += restart_refusals(
-            kube.namespace, snapshot, credentials, pods, allow_outage=options.allow_outage, accepted=accepted
-        )
+        refusals += restart_refusals(snapshot, credentials, pods, allow_outage=options.allow_outage, accepted=accepted)
         refusals += quota_refusals(read_quotas(kube), len(servers), running, change.resources or {})
     if change.pool and change.pool != request.pool:
         warnings.append(f"the buffer pool is rounded up to {format_amount('memory', change.pool)}, in whole chunks.")

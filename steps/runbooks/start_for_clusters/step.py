@@ -19,7 +19,9 @@ from itertools import product
 
 import click
 
-from steps.backups.catalog.listing import FAIL, PASS, Backup, Catalog, read_catalog
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.model import Backup, Catalog
+from steps.backups.catalog.verifications import FAIL, PASS
 from steps.backups.status.backups import format_age
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of

@@ -141,7 +141,7 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _
             target = topology.primary.pod  # The interrupted attempt may have promoted an alternative.
         contenders = [member.pod for member in topology.secondaries if target in (None, member.pod)]
         unsound = unsound_members(topology, self.credentials, self.switch_rules().accepted) if contenders else {}
-        if not accepted and (refusals := switch_refusals(options.namespace, self.cluster, contenders, unsound)):
+        if not accepted and (refusals := switch_refusals(self.cluster, contenders, unsound)):
             return Plan(found=found, refusals=refusals)
 
         members = [member for member in topology.secondaries if member.pod in contenders]

@@ -13,8 +13,10 @@ from steps.backups.binlogs.lineage import compare_backup
 from steps.backups.binlogs.member_pieces import MemberPieces
 from steps.backups.binlogs.members import MemberLog, read_logs
 from steps.backups.binlogs.recovery_plan import RecoveryPlan
-from steps.backups.catalog.listing import FAIL, Backup, read_catalog
+from steps.backups.catalog.listing import read_catalog
 from steps.backups.catalog.missing_files import has_all_files
+from steps.backups.catalog.model import Backup
+from steps.backups.catalog.verifications import FAIL
 from steps.backups.dump_format.server_schema import Selection
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.gtid import Gtid, GtidSet

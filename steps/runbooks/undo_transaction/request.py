@@ -12,7 +12,7 @@ from steps.clients.mysql.gtid import GtidSet
 
 if TYPE_CHECKING:
     from steps.backups.binlogs.archive.layout import Archive
-    from steps.backups.catalog.listing import Backup
+    from steps.backups.catalog.model import Backup
     from steps.backups.dump_format.metadata import RestorePlan
     from steps.backups.encryption import Keyring
     from steps.backups.loading.rows import Target

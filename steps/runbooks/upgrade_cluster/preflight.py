@@ -31,7 +31,7 @@ from steps.runbooks.upgrade_cluster.revert import sync_refusals
 from steps.runbooks.upgrade_cluster.survey import inspect_servers, server_versions
 
 if TYPE_CHECKING:
-    from steps.backups.catalog.listing import Catalog
+    from steps.backups.catalog.model import Catalog
 
 
 @dataclass(frozen=True)
@@ -140,10 +140,7 @@ def preflight(
     routers = tags(snapshot.routers, ROUTER_CONTAINER)
     allow_outage = request.allow_outage or not order
     reasons = (
-        restart_refusals(
-            kube.namespace, snapshot, credentials, order, allow_outage=allow_outage, accepted=request.accepted
-        )
-        + reasons
+        restart_refusals(snapshot, credentials, order, allow_outage=allow_outage, accepted=request.accepted) + reasons
     )
     backup, missing = _backup(cluster, kube.namespace, request, backups, path.current)
     if missing and not request.make_backup and order:

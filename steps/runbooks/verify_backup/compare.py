@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
 from steps.backups.binlogs.archive.layout import Archive
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.backups.comparison.checksums import checksum_again
 from steps.backups.comparison.differences import compare_inventories, describe_rows
 from steps.backups.comparison.inventory import ObjectName, TableVersion, read_inventory

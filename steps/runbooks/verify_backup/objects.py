@@ -22,9 +22,10 @@ from steps.backups.scratch.records import (
     VerificationRequest,
     load_record,
 )
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.parallel import map_ahead
+from steps.clients.s3.retry import ObjectNotFound
 from steps.clients.s3.upload import SMALL_BYTES
 from steps.core.declare import artifact, parameter, step
 from steps.core.log import Progress, log

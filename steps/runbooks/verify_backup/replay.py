@@ -16,7 +16,8 @@ from steps.backups.binlogs.first_commit import first_commit
 from steps.backups.binlogs.lineage import why_not_following
 from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog.leases import read_lease
-from steps.backups.catalog.listing import Backup, finished_backups
+from steps.backups.catalog.listing import finished_backups
+from steps.backups.catalog.model import Backup
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.loading.rows import Target

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from steps.backups.catalog import leases
-from steps.backups.catalog.listing import VERIFICATIONS
+from steps.backups.catalog.verifications import VERIFICATIONS
 from steps.backups.scratch.records import (
     CHECKS,
     OBJECTS,
@@ -28,7 +28,8 @@ from steps.backups.scratch.records import (
     parse_record,
     seconds_between,
 )
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import ObjectNotFound
 from steps.cluster.model import client
 from steps.core.advice import manual, offer
 from steps.core.declare import artifact, option, parameter, step

@@ -26,7 +26,8 @@ from steps.backups.mirror.location import Location, LocationOptions
 from steps.backups.scratch.cluster import scratch_name
 from steps.backups.scratch.records import ORDER, UserQuery, VerificationRequest, now, seconds_between
 from steps.backups.scratch.spec import stored_spec
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import ObjectNotFound
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BINLOGS_LABEL

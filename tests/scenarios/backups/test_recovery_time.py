@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from steps.backups.catalog.estimate import RecoveryEstimate
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.backups.status.backups import BackupStatus
 from steps.backups.status.recovery_time import judge_recovery_time
 from steps.cluster.model.labels import BACKUPS_LABEL

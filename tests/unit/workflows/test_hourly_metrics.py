@@ -8,11 +8,12 @@ import re
 import pytest
 import yaml
 
+from steps.clients.kube.workflows import outputs_of
 from steps.cluster.health.finding import CRITICAL, Finding
 from steps.orchestration.inspection.outputs import cluster_metrics
 from tests.help import PROJECT
 from tests.help.local.engine_simulation import End, Play, World
-from tiphys.argo.nodes import outputs_of, rows
+from tiphys.argo.nodes import rows
 from tiphys.local.engine.supported import check
 from tiphys.runs.following import summary
 

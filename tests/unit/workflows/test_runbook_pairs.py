@@ -304,7 +304,8 @@ def test_webhook_parameters_are_the_released_ones() -> None:
     expected: dict[str, Any] = {name: parameters for name, *parameters in map(str.split, lines)}
     size = ["cpu", "memory", "storage-class", "profile"]
     expected["restore"] += ["dry-run", *size]
-    expected["deploy-cluster"] += [*size, "dry-run"]
+    expected["deploy-cluster"] += ["drills", *size, "dry-run"]
+    expected["backup"].append("keep-days")
     expected["switch-primary"] += ["off-node", "max-pause-seconds"]
     for drill in ("failover-drill", "node-drain-drill"):
         expected[drill].append("max-app-downtime-seconds")

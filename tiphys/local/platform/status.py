@@ -12,8 +12,9 @@ from rich.console import Console, Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from steps.clients.kube.workflows import nodes_of
 from steps.core.timestamps import parse_time
-from tiphys.argo.nodes import nodes_of, waits_for
+from tiphys.argo.nodes import waits_for
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
 from tiphys.local.api.objects import is_ready

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.spans import Span, belongs_to, gtids_of, span_of
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.clients.mysql.gtid import GtidSet
 from steps.core.advice import manual
 from steps.core.errors import Refused

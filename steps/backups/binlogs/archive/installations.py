@@ -7,7 +7,7 @@ from datetime import datetime
 
 from steps.backups.binlogs.archive.layout import Archive, archives_of
 from steps.backups.binlogs.archive.spans import belongs_to
-from steps.backups.catalog.listing import Backup, Catalog
+from steps.backups.catalog.model import Backup, Catalog
 from steps.clients.s3.bucket import Bucket
 
 

@@ -37,10 +37,11 @@ from steps.backups.binlogs.archive.documents import (
     iso,
 )
 from steps.backups.encryption import Cipher
-from steps.clients.s3.bucket import Bucket, ObjectNotFound, Upload
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_page
 from steps.clients.s3.parallel import map_ahead
-from steps.clients.s3.retry import ObjectArchived
+from steps.clients.s3.retry import ObjectArchived, ObjectNotFound
+from steps.clients.s3.upload import Upload
 
 HISTORY, STATUS, START = "history.json", "status.json", "start.json"
 CONTINUED = f"{HISTORY}.continued"

@@ -35,9 +35,10 @@ from steps.clients.mysql.binlog.events import (
 )
 from steps.clients.mysql.binlog.scanner import Batch, Scanner, Screen
 from steps.clients.mysql.gtid import Gtid, GtidSet
-from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
+from steps.clients.s3.bucket import Bucket, ObjectExists
 from steps.clients.s3.download import ObjectStream
-from steps.clients.s3.retry import ObjectArchived
+from steps.clients.s3.retry import ObjectArchived, ObjectNotFound
+from steps.clients.s3.upload import Upload
 from steps.core.errors import StepError
 from steps.core.timestamps import from_microseconds
 

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 
 from steps.backups.binlogs.archive.documents import Gap, History, iso
 from steps.backups.binlogs.archive.layout import Extent
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.clients.mysql.gtid import GtidSet
 
 

@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Any
 
 from steps.backups.binlogs.recovery_plan import RecoveryPlan
-from steps.backups.catalog.listing import Backup
+from steps.backups.catalog.model import Backup
 from steps.backups.dump_format import ddl_writer, layout
 from steps.backups.dump_format.ddl_reader import table_shape
 from steps.backups.dump_format.manifest import Manifest

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from steps.backups.catalog.listing import Backup, parse_backup, read_catalog, read_head
+from steps.backups.catalog.listing import parse_backup, read_catalog, read_head
+from steps.backups.catalog.model import Backup
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.source import S3Source
 from steps.backups.like import read_source, sized_like

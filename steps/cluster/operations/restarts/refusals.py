@@ -14,7 +14,6 @@ from steps.core.advice import Advice, Risk
 
 
 def restart_refusals(
-    namespace: str,
     snapshot: ClusterSnapshot,
     credentials: Credentials,
     pods: Collection[str],
@@ -27,7 +26,7 @@ def restart_refusals(
     reasons = reasons_not_to_restart(snapshot, allow_outage=allow_outage)
     reasons += snapshot.cluster_set.switch_refusals(topology.cluster)
     if topology.is_whole and topology.primary and topology.primary.pod in pods:
-        reasons += handover_refusals(namespace, topology, credentials, accepted)
+        reasons += handover_refusals(topology, credentials, accepted)
     return reasons
 
 

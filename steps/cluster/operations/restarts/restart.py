@@ -266,7 +266,7 @@ class _RollingRestart:
         old_primary = topology.primary.pod
         self._unsound |= unsound_members(topology, self._credentials, rules.accepted)
         restarted = {member.pod: member for member in topology.secondaries if member.pod not in remaining}
-        if reasons := switch_refusals(self._kube.namespace, self._cluster, restarted, self._unsound):
+        if reasons := switch_refusals(self._cluster, restarted, self._unsound):
             raise Refused(f"Stopped before the restart of the primary {old_primary}: {'; '.join(reasons)}.")
         candidates = [member for pod, member in restarted.items() if pod not in self._unsound]
         queued = applier_queues(topology.primary, self._credentials)

@@ -87,20 +87,18 @@ def promotion_refusals(
     ]
 
 
-def switch_refusals(namespace: str, cluster: str, candidates: Collection[str], unsound: Mapping[str, str]) -> list[str]:
+def switch_refusals(cluster: str, candidates: Collection[str], unsound: Mapping[str, str]) -> list[str]:
     """Return a refusal if a switchover could promote only unsound members."""
     # The test clients need a Router, and would report no lost writes, because they check only their own rows.
     parameters = {"cluster": cluster, "accept": DIVERGENCE, "measure": False}
     return promotion_refusals(candidates, unsound, "switch-primary", "to", **parameters)
 
 
-def handover_refusals(
-    namespace: str, topology: Topology, credentials: Credentials, accepted: Collection[str]
-) -> list[str]:
+def handover_refusals(topology: Topology, credentials: Credentials, accepted: Collection[str]) -> list[str]:
     """Return a refusal if the primary cannot be restarted, because all secondaries are unsound."""
     secondaries = [member.pod for member in topology.secondaries]
     unsound = unsound_members(topology, credentials, accepted) if secondaries else {}
-    return switch_refusals(namespace, topology.cluster, secondaries, unsound)
+    return switch_refusals(topology.cluster, secondaries, unsound)
 
 
 def _difference(

@@ -12,8 +12,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from steps.backups.catalog.listing import OPERATOR_REQUESTS
-from steps.backups.catalog.origin import origin_fields
+from steps.backups.catalog.origin import OPERATOR_REQUESTS, origin_fields
 from steps.backups.documents import InvalidDump, dumps
 from steps.backups.dump_format.ddl_writer import account_literal
 from steps.backups.dump_format.layout import backup_prefix
@@ -26,8 +25,9 @@ from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, session
-from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.default_encryption import require_default_encryption
+from steps.clients.s3.retry import ObjectNotFound
 from steps.clients.s3.settings import Settings
 from steps.cluster.model.client import BACKUPS, CLUSTER_LABEL, Kube
 from steps.cluster.operations import mysqlbackup

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from steps.backups.catalog.listing import OPERATOR_REQUESTS
+from steps.backups.catalog.origin import OPERATOR_REQUESTS
 from steps.backups.dump_format.layout import DONE, backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST
-from steps.clients.s3.bucket import Bucket, translate_errors
+from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import abort_upload, delete_objects, list_uploads
+from steps.clients.s3.retry import translate_errors
 from steps.core.errors import StepError
 from steps.core.log import log
 

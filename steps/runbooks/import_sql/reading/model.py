@@ -174,7 +174,6 @@ class Survey:
         enabled_events: The events to enable after the import.
         refusals: Reasons such as "line 7: ...", for `Refused.because`. The file can be imported if there are none.
         row_bytes: The size of the INSERT statements for each table.
-        late_clauses: Always empty.
         keyless: The numbers of the CREATE TABLE statements that get an invisible primary key.
         qualifiers: The names before a period in views and stored programs, in lowercase. Each could be a schema.
         script: The line and the reason why the file is not a plain dump, or an empty string.
@@ -192,7 +191,6 @@ class Survey:
     refusals: list[str] = field(default_factory=list)
     statements: int = 0
     row_bytes: Counter[Name] = field(default_factory=Counter)
-    late_clauses: dict[int, list[str]] = field(default_factory=dict)
     keyless: set[int] = field(default_factory=set)
     line: int = 0
     """The line of the statement that is being read."""

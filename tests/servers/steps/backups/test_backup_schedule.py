@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 import yaml
 
-from steps.backups.catalog.listing import Backup, Catalog, Verification
+from steps.backups.catalog.model import Backup, Catalog
+from steps.backups.catalog.verifications import Verification
 from steps.clients.kube.errors import Unreachable
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import CRON_LABEL, INSTANCE_LABEL

@@ -19,7 +19,7 @@ from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import executed
-from steps.clients.s3.bucket import ObjectNotFound
+from steps.clients.s3.retry import ObjectNotFound
 from steps.core.errors import StepError
 from tests.help.backups.binlogs import plain_session, sql
 from tests.help.backups.bucket_copy import advised_parameters, advised_plan, plan_restore

@@ -6,7 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from steps.backups.catalog.listing import OPERATOR_REQUESTS, read_catalog
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.origin import OPERATOR_REQUESTS
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import DONE, backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST

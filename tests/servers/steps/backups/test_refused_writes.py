@@ -13,9 +13,9 @@ from steps.backups.catalog.leases import hold_backup, read_lease
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.scratch.folder_bucket import FolderBucket
 from steps.clients.s3 import time_limits
-from steps.clients.s3.bucket import Upload
 from steps.clients.s3.inventory import delete_objects
 from steps.clients.s3.retry import ObjectUnreadable, StorageFull
+from steps.clients.s3.upload import Upload
 from steps.core import advice
 from steps.core.caveats import take_caveats
 from steps.core.declare import artifact, parameter, step

@@ -15,9 +15,9 @@ from steps.backups.binlogs.archive.piece_file import open_piece
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.dump_format.source import read_all
-from steps.clients.s3.bucket import ObjectNotFound, Upload
 from steps.clients.s3.inventory import abort_upload, delete_objects, list_page, list_uploads
-from steps.clients.s3.retry import ObjectUnreadable
+from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable
+from steps.clients.s3.upload import Upload
 from steps.core.errors import StepError
 from steps.runbooks.restore.request import resolve
 from tests.help.s3.faults import bucket_of

@@ -6,12 +6,13 @@ import pytest
 
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.members import read_logs
-from steps.backups.catalog.listing import NAMESPACE_FIELD, find_backup, read_catalog
+from steps.backups.catalog.listing import find_backup, read_catalog
+from steps.backups.catalog.origin import NAMESPACE_FIELD
 from steps.backups.dump_format.manifest import Manifest
 from steps.backups.loading.rows import Target
 from steps.backups.recovery.run import recover
-from steps.clients.s3.bucket import Upload
 from steps.clients.s3.retry import ObjectUnreadable
+from steps.clients.s3.upload import Upload
 from steps.core.errors import BadParameters
 from steps.runbooks.archive_binlogs.history import history_of, open_history
 from steps.runbooks.verify_backup.objects import check_objects

@@ -22,9 +22,10 @@ from steps.backups.status.volume import check_backup_volume
 from steps.backups.volume.journal import Journal
 from steps.backups.volume.proxy import Proxy
 from steps.clients.s3 import retry
-from steps.clients.s3.bucket import ObjectExists, Upload
+from steps.clients.s3.bucket import ObjectExists
 from steps.clients.s3.gateway import NAME
 from steps.clients.s3.retry import StorageFull
+from steps.clients.s3.upload import Upload
 from steps.core.errors import StepError
 from steps.runbooks.prune_backups.step import PruneBackupsOptions, prune_backups
 from tests.help.s3.pieces import GeneratedArchive

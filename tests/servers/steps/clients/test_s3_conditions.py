@@ -11,8 +11,8 @@ from types import SimpleNamespace
 import pytest
 
 from steps.clients.s3 import conditional
-from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound
-from steps.clients.s3.retry import translate_errors
+from steps.clients.s3.bucket import Bucket, ObjectExists
+from steps.clients.s3.retry import ObjectNotFound, translate_errors
 from steps.core.errors import StepError
 from tests.help.s3.unconditional import client_error, unconditional
 

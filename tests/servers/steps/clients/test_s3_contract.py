@@ -8,7 +8,7 @@ from datetime import timedelta
 
 import pytest
 
-from steps.clients.s3.bucket import ObjectExists, ObjectNotFound, Upload
+from steps.clients.s3.bucket import ObjectExists
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.inventory import (
     OpenUpload,
@@ -19,8 +19,9 @@ from steps.clients.s3.inventory import (
     list_uploads,
     server_time,
 )
+from steps.clients.s3.retry import ObjectNotFound
 from steps.clients.s3.settings import Settings
-from steps.clients.s3.upload import SMALL_BYTES
+from steps.clients.s3.upload import SMALL_BYTES, Upload
 from steps.core.errors import StepError
 from tests.help.forward_proxy import forward_proxy
 from tests.help.s3.dialects import WORKING

@@ -16,12 +16,12 @@ import pytest
 from botocore.exceptions import ClientError
 
 from steps.clients.s3 import retry, time_limits
-from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
+from steps.clients.s3.bucket import Bucket, ObjectExists
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.inventory import list_uploads
-from steps.clients.s3.retry import translate_errors
+from steps.clients.s3.retry import ObjectNotFound, translate_errors
 from steps.clients.s3.signing import known_sha256
-from steps.clients.s3.upload import SEND_BYTES, check_crc32
+from steps.clients.s3.upload import SEND_BYTES, Upload, check_crc32
 from steps.core.errors import StepError, Temporary
 from tests.help import PROJECT
 from tests.help.backups.server import clear_bucket

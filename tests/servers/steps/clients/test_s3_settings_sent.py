@@ -17,8 +17,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from steps.clients.s3.bucket import Upload
-from steps.clients.s3.upload import SMALL_BYTES
+from steps.clients.s3.upload import SMALL_BYTES, Upload
 from steps.core.errors import StepError
 from tests.help.http_server import Quiet, serving
 from tests.help.local.platform import own_subnet

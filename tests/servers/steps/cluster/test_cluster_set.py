@@ -121,7 +121,7 @@ def test_replica_cluster_refuses_writes_and_planned_switches(cluster, join):
     ):
         with pytest.raises(Refused, match=REPLICA):
             refused()
-    reasons = restart_refusals("tiphys", snapshot, ROOT, ["demo-0"], allow_outage=True)
+    reasons = restart_refusals(snapshot, ROOT, ["demo-0"], allow_outage=True)
     assert any(REPLICA in reason for reason in reasons)
 
 

@@ -13,7 +13,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from steps.backups.catalog.listing import Backup, Catalog, Verification
+from steps.backups.catalog.model import Backup, Catalog
+from steps.backups.catalog.verifications import Verification
 from steps.backups.status.backups import backup_status, judge_backups
 from steps.cluster.model.resource import Cluster
 from steps.orchestration.inspection.outputs import cluster_metrics

@@ -25,7 +25,7 @@ from steps.backups.dumping.memory import (
 )
 from steps.backups.dumping.source_member import choose_source
 from steps.backups.dumping.split_table import IntegerRange, plan_ranges, split
-from steps.clients.s3.bucket import ObjectNotFound, translate_errors
+from steps.clients.s3.retry import ObjectNotFound, translate_errors
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import SLOWEST, Progress

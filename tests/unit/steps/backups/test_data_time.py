@@ -5,7 +5,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from steps.backups.catalog.listing import Catalog, parse_backup
+from steps.backups.catalog.listing import parse_backup
+from steps.backups.catalog.model import Catalog
 from steps.backups.dump_format.manifest import Manifest
 from steps.backups.scratch.records import VerificationRequest
 from steps.backups.status.backups import backup_status

@@ -3,7 +3,8 @@
 import json
 from datetime import UTC, datetime
 
-from steps.backups.catalog.listing import Catalog, parse_backup
+from steps.backups.catalog.listing import parse_backup
+from steps.backups.catalog.model import Catalog
 from steps.backups.catalog.retention import Candidate, RetentionRules, decide
 from steps.backups.dump_format.manifest import Manifest
 

@@ -8,8 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from steps.backups.catalog.earlier_clusters import unreviewed_backups
-from steps.backups.catalog.listing import Backup, Catalog, Verification
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.retention import RetentionRules, decide
+from steps.backups.catalog.verifications import Verification
 from steps.backups.dump_format.manifest import BaseReference
 from steps.backups.pruning.candidates import candidates_of
 from steps.backups.pruning.removal import PrunePlan

@@ -7,8 +7,9 @@ import pytest
 
 from steps.backups.catalog.idle_groups import idle_groups
 from steps.backups.catalog.keep import Keep
-from steps.backups.catalog.listing import Backup, Catalog, Verification
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.retention import RetentionRules, decide
+from steps.backups.catalog.verifications import Verification
 from steps.backups.dump_format.manifest import BaseReference
 from steps.backups.pruning.candidates import candidates_of
 from steps.backups.pruning.removal import PrunePlan

@@ -10,7 +10,7 @@ from unittest.mock import MagicMock, Mock
 
 import pytest
 
-from steps.backups.catalog.listing import Backup, Catalog
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.dump_format.manifest import Manifest
 from steps.backups.dump_format.source_settings import SourceSettings
 from steps.backups.loading.rows import Target

@@ -9,7 +9,7 @@ import pytest
 
 from steps.backups.binlogs.archive.spans import Span
 from steps.backups.catalog.estimate import RecoveryEstimate, estimate_recovery
-from steps.backups.catalog.listing import Backup, Catalog
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.verifications import Timing, Verification, read_verifications
 from steps.backups.dump_format.manifest import BaseReference
 from steps.backups.scratch.records import ReplayResult

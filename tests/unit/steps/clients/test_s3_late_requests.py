@@ -6,7 +6,8 @@ import pytest
 from botocore.exceptions import ClientError, ReadTimeoutError
 
 from steps.clients.s3 import retry
-from steps.clients.s3.bucket import Bucket, Upload
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.upload import Upload
 from steps.core.errors import StepError, Temporary
 
 

@@ -17,7 +17,8 @@ from steps.backups.dump_format.layout import Chunk
 from steps.backups.dump_format.result_set import Block
 from steps.backups.dumping.writer import CONNECTIONS, BackupWriter
 from steps.backups.encryption import Cipher, Key, Keyring
-from steps.clients.s3.bucket import Bucket, Upload
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.upload import Upload
 from steps.core.errors import StepError
 
 PART = 300_000

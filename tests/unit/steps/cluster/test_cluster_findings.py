@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from steps.backups.catalog.listing import Backup, Catalog
+from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.verifications import Verification
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
 from steps.cluster.health.finding import Finding, health

@@ -66,7 +66,7 @@ def test_action_and_refusal_follow_from_the_secret_and_the_hashes(
     facts: Rotation, action: Action, refusal: str
 ) -> None:
     assert choose_action(facts, "run", discard_old=action is Action.DISCARD, trust=NEITHER) is action
-    reasons = refusals(facts, action, "tiphys")
+    reasons = refusals(facts, action)
     assert len(reasons) == bool(refusal) and refusal in "".join(reasons)
 
 
@@ -91,7 +91,7 @@ def test_action_and_refusal_follow_from_the_secret_and_the_hashes(
 )
 def test_trust_decides_only_a_disagreement(facts, trust, action, refusal):
     assert choose_action(facts, "run", False, trust) is action
-    reasons = refusals(facts, action, "tiphys")
+    reasons = refusals(facts, action)
     assert len(reasons) == bool(refusal) and refusal in "".join(reasons)
 
 

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from steps.backups.catalog.listing import Backup, Catalog
+from steps.backups.catalog.model import Backup, Catalog
 from steps.cluster.model.version_path import parse
 from steps.runbooks.upgrade_cluster.preflight import _backup, parse_request
 

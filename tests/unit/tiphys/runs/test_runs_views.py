@@ -13,11 +13,12 @@ import pytest
 import yaml
 from rich.console import Console
 
+from steps.clients.kube.workflows import nodes_of
 from steps.core.parameters import CLUSTER_NAME, Parameter
 from tests.help import PROJECT
 from tests.help.tiphys.run_nodes import STEPS, run
 from tiphys.argo.arguments import parameter_errors
-from tiphys.argo.nodes import compact_duration, nodes_of, pod_name, rows, waits_for
+from tiphys.argo.nodes import compact_duration, pod_name, rows, waits_for
 from tiphys.argo.rules import rules_by_parameter, value_error
 from tiphys.runs.following import summary, tree
 from tiphys.runs.listing import ABOUT, in_width, purpose, run_rows, table, template_page

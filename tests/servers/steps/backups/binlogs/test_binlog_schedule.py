@@ -13,7 +13,8 @@ import pytest
 
 from steps.backups.binlogs.archive.documents import Piece, Status
 from steps.backups.binlogs.archive.layout import Archive
-from steps.backups.catalog.listing import FAIL, Verification, finished_backups
+from steps.backups.catalog.listing import finished_backups
+from steps.backups.catalog.verifications import FAIL, Verification
 from steps.backups.mirror.status import MirrorStatus, save_status
 from steps.backups.status.binlogs import binlog_status
 from steps.clients.kube.workflows import INSTANCE_LABEL

@@ -50,7 +50,8 @@ def add_certificate(kube, name, *clusters):
 
 def add_dependencies(kube, *certified):
     add_certificate(kube, "shop-tls", *(certified or ("shop", "copy")))
-    for name in ("shop-ca", "shop-router-tls", "shop-keyring"):
+    add(kube, "Secret", "shop-ca", stringData={"ca.pem": certificate("ca")})
+    for name in ("shop-router-tls", "shop-keyring"):
         add(kube, "Secret", name)
     add(kube, "ServiceAccount", "shop-sa")
     add(kube, "ConfigMap", "web")
