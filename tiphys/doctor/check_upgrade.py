@@ -41,6 +41,9 @@ _NEW_DEFAULTS = {
     "deploy-cluster": "a new cluster forbids drills and gets backups; for a test cluster, set drills=allowed",
     "rotate-credentials": "root's old password ends at once; if applications log in as root, set keep-old=true",
     "import-sql": "views and routines no longer run as root; if they use other schemas, name a definer",
+    "rebuild-member": "all rows are compared first; to skip that on a large cluster, set accept=uncompared",
+    "upgrade-cluster": "an irreversible upgrade needs its rehearsal, or rehearse=false",
+    "failover-drill": "delete-pod is refused while an application is connected as an administrator",
 }
 """The changed default of each runbook. It concerns an installation in which that runbook has run."""
 
