@@ -85,7 +85,7 @@ class SourceServer:
         return cls(secret, host, int(port), credentials, server)
 
     def channel_trust(self) -> ChannelTrust:
-        """Return what the cluster's primary must require of the source. Raise Refused if it could not verify it."""
+        """Return the channel's requirements for the source. Raise Refused if it could not verify it."""
         trust = self.credentials.trust
         assert isinstance(trust, SourceAuthority | SourceFingerprint)
         with self.session():  # This converts the driver's errors.

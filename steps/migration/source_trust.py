@@ -18,7 +18,7 @@ _DIGEST = re.compile(r"(?:sha-?256[\w ]*[=:])?\s*((?:[0-9a-f]{2}[: ]?){32})", re
 
 @dataclass(frozen=True)
 class ChannelTrust:
-    """What a replication channel requires of the source. MySQL can check an issuer and a name, but no fingerprint.
+    """A replication channel's requirements for the source. MySQL can check an issuer and a name, but no fingerprint.
 
     Attributes:
         certificates: The accepted CAs, in PEM format.

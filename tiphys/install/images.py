@@ -10,7 +10,7 @@ from steps.clients.kube.api import Object
 from tiphys.errors import ToolError
 
 STEP = "registry.invalid/tiphys/step"
-"""Placeholder for the step image's repository in the manifests. Nobody can register a name under `.invalid`."""
+"""Placeholder for the step image's repository in the manifests. A name under `.invalid` cannot be registered."""
 NONE = "none"
 """Value of --pull-secret that removes a saved Secret name."""
 _PART = r"[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*"

@@ -62,7 +62,7 @@ class _Failure:
 
 @dataclass
 class _Knowledge:
-    """What this process has learned about one cluster. `pods` has the UIDs of those whose certificate was read."""
+    """This process's lookups for one cluster. `pods` has the UIDs of those whose certificate was read."""
 
     fingerprints: set[str] = field(default_factory=set)
     pods: set[str] = field(default_factory=set)

@@ -30,7 +30,7 @@ def new_labels(kube: Kube, cluster: str, request: ClusterRequest) -> dict[str, s
     """Return the labels of a cluster without earlier data. The request and the declaration override the defaults.
 
     Raises:
-        Refused: A production cluster would have no backups, and nobody has decided that.
+        Refused: A production cluster would have no backups, and no parameter turns them off.
     """
     requested = request.creation_labels
     decided = with_declared(kube, Cluster(metadata={"name": cluster, "labels": requested})).labels

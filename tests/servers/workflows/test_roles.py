@@ -330,6 +330,12 @@ NAMES = {
 This covers only the resource types for which a Role lists `resourceNames`.
 """
 
+# Every account that may read root's password logs in to MySQL.
+ACCOUNTS_BY_MODULE["cluster/model/pod_certificates.py"] = [
+    name
+    for name in (item["metadata"]["name"] for item in documents("service-accounts.yaml"))
+    if may(name, "GET", "/api/v1/namespaces/x/secrets/x")
+]
 FIXED = {
     "cluster": [("GET", "innodbclusters", "x"), ("GET", "innodbclusters", "")],
     "find_cluster": [("GET", "innodbclusters", "x")],
@@ -366,6 +372,8 @@ def find_requests(file: Path) -> Iterator[tuple[str, str, str]]:
         # The callers of this function have other accounts than the rest of its module.
         if isinstance(node, ast.Call) and ast.unparse(node.func) == "create_once":
             yield from [("POST", "workflows", ""), ("GET", "workflows", "x")]
+        if isinstance(node, ast.Call) and ast.unparse(node.func) == "forward":
+            yield from [("GET", "pods", "x/portforward"), ("POST", "pods", "x/portforward")]
         if not (isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute)):
             continue
         called, on = node.func.attr, ast.unparse(node.func.value)

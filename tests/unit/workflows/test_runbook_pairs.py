@@ -304,7 +304,8 @@ def test_webhook_parameters_are_the_released_ones() -> None:
     expected: dict[str, Any] = {name: parameters for name, *parameters in map(str.split, lines)}
     size = ["cpu", "memory", "storage-class", "profile"]
     expected["restore"] += ["dry-run", *size]
-    expected["deploy-cluster"] += ["drills", *size, "dry-run"]
+    expected["deploy-cluster"] += [*size, "dry-run"]
+    expected["deploy-cluster"].insert(expected["deploy-cluster"].index("timeout-seconds"), "drills")
     expected["backup"].append("keep-days")
     expected["switch-primary"] += ["off-node", "max-pause-seconds"]
     for drill in ("failover-drill", "node-drain-drill"):

@@ -16,7 +16,7 @@ from steps.core.polling import poll
 from steps.core.text import join_names
 
 WATCH_SECONDS = 2
-"""Some applications connect anew for each request, so a single reading could miss them."""
+"""Some applications open a connection for each request, so a single query could miss them."""
 
 # If a mandatory role has such a privilege, every account has it.
 _ADMINISTRATORS = """

@@ -52,6 +52,7 @@ from tests.help.backups.physical import (
 )
 from tests.help.cluster.installation import US, in_our_pod
 from tests.help.mysql.group import ROOT
+from tests.help.mysql.login import login_as
 from tests.help.waiting import eventually
 from tiphys.fleet.stored import Manifests, StoredCluster
 from tiphys.runs.backups import page
@@ -171,7 +172,7 @@ def test_donor_refuses_a_wrong_password_and_a_connection_without_tls(stored, tmp
             with pytest.raises(StepError, match="Access denied"):
                 clone_from(donor, tmp_path / "data", **options)
         assert donor.stage == ""
-        with session(DONOR, donor.port, donor.credentials) as connection:
+        with session(DONOR, donor.port, login_as(donor.credentials.user, donor.credentials.password)) as connection:
             assert ("clone", "ACTIVE", "", "mysql_clone.so", "GPL") in query(connection, "SHOW PLUGINS")
 
 
@@ -184,7 +185,7 @@ def test_donor_refuses_the_right_password_from_another_address(stored, tmp_path,
         assert (donor.stage, donor.refused) == ("", {"127.0.0.1"})
         assert "clone-client-refused" in capsys.readouterr().err
         donor.allowed = [ip_network("127.0.0.1")]
-        with session(DONOR, donor.port, donor.credentials) as connection:
+        with session(DONOR, donor.port, login_as(donor.credentials.user, donor.credentials.password)) as connection:
             assert query(connection, "SHOW PLUGINS")
 
 

@@ -35,10 +35,14 @@ from steps.drills.run import Drill
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT, Server, mysql_group
 from tests.help.mysql.router import router
+from tests.help.mysql.tls import any_certificate as any_certificate  # Imported as a pytest fixture.
 from tests.help.waiting import eventually
 
 # The driver does not close the socket of a lost connection, which causes a warning during garbage collection.
-pytestmark = pytest.mark.filterwarnings("ignore:unclosed <(ssl.SSLSocket|socket.socket):ResourceWarning")
+pytestmark = [
+    pytest.mark.filterwarnings("ignore:unclosed <(ssl.SSLSocket|socket.socket):ResourceWarning"),
+    pytest.mark.usefixtures("any_certificate"),
+]
 HOST = own_subnet(74)
 
 

@@ -238,7 +238,8 @@ def test_table_is_cleared_and_kept(connection: Any) -> None:
     assert "one" in ledger_table.runs(connection) and "two" not in ledger_table.runs(connection)
     assert ledger_table.clear(connection, "one") == 6000
     assert ledger_table.ids(connection, "two") == {(0, 1)}
-    ledger_table.clear(connection, "two")
+    for run in {*ledger_table.runs(connection), "two"}:
+        ledger_table.clear(connection, run)
     cursor.close()
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
@@ -11,6 +12,9 @@ import pytest
 
 from steps.backups.comparison.members import compare, tables, views
 from steps.backups.dumping.applier_hold import applier_hold, next_gtid
+from steps.backups.encryption import Keyring
+from steps.backups.key_policy import KEY_VARIABLE
+from steps.backups.sealed_report import open_files
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model import client
@@ -86,6 +90,19 @@ def test_replace_of_a_parent_row_leaves_the_primary_in_the_minority(group, compa
         compared()
     assert raised.value.outputs.differences == "c.child: 1 row missing on demo-1, demo-2, id = 1 (minority: demo-0)"
     assert (raised.value.outputs.verdict, raised.value.outputs.minority) == ("different", "demo-0")
+
+
+@pytest.mark.variation
+def test_keys_of_differing_rows_are_encrypted_with_the_backup_key(group, compared, tmp_path, monkeypatch, capsys):
+    for name, value in {KEY_VARIABLE: "A" * 43 + "=", "S3_BUCKET": "reports", "STEP_OUTPUTS": str(tmp_path)}.items():
+        monkeypatch.setenv(name, value)
+    only_on(group[2], "DELETE FROM c.t WHERE id BETWEEN 500 AND 502")
+    [output] = differences(compared)
+    assert "tiphys report" in output and "500 to 502" not in output + capsys.readouterr().err
+    [sealed] = tmp_path.iterdir()
+    assert b"500 to 502" not in sealed.read_bytes()
+    [listing] = open_files(sealed, Keyring.read(os.environ))
+    assert "id from 500 to 502" in listing.read_text()
 
 
 def test_rows_tables_and_definitions_are_named_without_values(group, compared, capsys):

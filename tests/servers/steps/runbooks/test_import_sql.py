@@ -282,7 +282,10 @@ def test_upload_is_encrypted_and_a_copy_of_it_belongs_to_the_user(bucket):
     assert text[1000:1020] not in bucket.get(key)
     bucket.put("imports/mine", bucket.get(key))
     bucket.put("imports/plain.sql", text)
-    files = [StoredFile(bucket, name, keyring) for name in (key, "imports/mine", "imports/plain.sql")]
+    with pytest.raises(Refused, match="set accept=unencrypted"):
+        StoredFile(bucket, "imports/plain.sql", keyring)
+    accepting = Keyring(keyring.current, accepts_plain=True)
+    files = [StoredFile(bucket, name, accepting) for name in (key, "imports/mine", "imports/plain.sql")]
     assert [b"".join(decoded(file.chunks("check"))) for file in files] == [text] * 3
     assert [file.is_upload for file in files] == [True, False, False]
     bucket.put("imports/plain.sql", b"-- changed")

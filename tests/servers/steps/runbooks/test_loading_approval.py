@@ -15,6 +15,7 @@ from steps.runbooks.import_sql.stored_file import upload_file
 from steps.runbooks.load_sample_data import load as sample_load
 from steps.runbooks.load_sample_data import step as sample_step
 from tests.help.backups.server import alone
+from tests.help.cluster.group_cluster import make_pod
 from tests.help.killing import Killed
 from tests.help.mysql.group import MEMBER, ROOT
 from tests.help.runbooks.approval import approve as approve  # Imported as a pytest fixture.
@@ -34,7 +35,8 @@ def cluster(kube):
 
 
 @pytest.fixture
-def db(server, monkeypatch):
+def db(server, kube, monkeypatch):
+    make_pod(kube, "demo-0", MEMBER, "mysqld", "mysql", "node-0")
     for module in (import_step, sample_step):
         monkeypatch.setattr(module, "read_topology", lambda *_, **__: alone(MEMBER))
     with session(MEMBER, 3306, ROOT) as connection:

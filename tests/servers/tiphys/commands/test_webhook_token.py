@@ -93,6 +93,6 @@ def test_rejected_token_suggests_checking_the_url_and_namespace() -> None:
 def test_token_command_uses_the_cluster_in_kubeconfig(
     api: ApiServer, monkeypatch: pytest.MonkeyPatch, tmp_path
 ) -> None:
-    add_token(connect(api, monkeypatch, "remote").cluster, "remote", "tiphys-webhook", "of-remote")
+    add_token(connect(api, monkeypatch, "remote"), "remote", "tiphys-webhook", "of-remote")
     monkeypatch.setenv("TIPHYS_HOME", str(tmp_path))
     assert tiphys("token -n remote") == "of-remote\n"

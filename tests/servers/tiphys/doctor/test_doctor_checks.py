@@ -180,7 +180,7 @@ class NamespacedKube(Kube):
 
 
 def test_restricted_user_is_shown_which_namespaces_were_searched(kube: Kube) -> None:
-    found = check_controller(NamespacedKube(kube.cluster, "dba"), upstream.EVENTS)
+    found = check_controller(NamespacedKube(kube, "dba"), upstream.EVENTS)
     assert found.level == "warning"
     assert found.text.endswith("no controller found in argo-events, dba; you cannot list other namespaces")
 
@@ -229,7 +229,7 @@ def test_missing_default_storage_class_is_an_error(kube: Kube) -> None:
     kube.call("POST", path, manifest)
     found = check_cluster.storage_class(kube)
     assert found.level == "error" and "disks" in found.text
-    in_default = Kube(kube.cluster, "default")
+    in_default = Kube(kube, "default")
     for name, level in (("disks", "ok"), ("tapes", "error")):
         data = {"default": f"datadirVolumeClaimTemplate: {{storageClassName: {name}}}"}
         profiles = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "tiphys-profiles"}, "data": data}
@@ -381,7 +381,7 @@ def test_missing_or_invalid_image_pull_secret_is_a_warning(kube: Kube) -> None:
     ],
 )
 def test_bus_that_loses_its_streams_is_reported(kube: Kube, name: str, jetstream: Object, survives: bool) -> None:
-    other = Kube(Cluster(Address(kube.cluster.where.kubeconfig, None, name)), name)
+    other = Kube(Cluster(Address(kube.where.kubeconfig, None, name)), name)
     other.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
     bus = {"apiVersion": "argoproj.io/v1alpha1", "kind": "EventBus", "metadata": {"name": "default"}}
     other.create({**bus, "spec": {"jetstream": {"version": "latest", **jetstream}}})

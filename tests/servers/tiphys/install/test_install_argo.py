@@ -162,7 +162,7 @@ def test_instance_id_is_set_on_all_run_sources_and_kept_until_removed(kube, cont
     assert instance_findings() == []
 
     patch = {"metadata": {"labels": {INSTANCE_LABEL: None}}}
-    kube.call("PATCH", f"{kube.cluster.argo('cronworkflows')}/reap", patch, content_type=MERGE)
+    kube.call("PATCH", f"{kube.argo('cronworkflows')}/reap", patch, content_type=MERGE)
     assert [text.partition(":")[0] for text in instance_findings()] == ["CronWorkflow/reap"]
 
     install("--instance-id", "none")

@@ -40,13 +40,13 @@ def test_install_change_overlays_and_uninstall_leave_nothing_behind(kube: Kube) 
     )
     own = {("Secret", "tiphys-webhook"), ("Secret", "tiphys-s3"), ("ConfigMap", "artifact-repositories")}
     assert installed(kube) == wanted | own
-    token = kube.cluster.secret("tiphys-webhook")["token"]
-    assert kube.cluster.secret("tiphys-s3")["secretKey"] == "S3CRET"
+    token = kube.secret("tiphys-webhook")["token"]
+    assert kube.secret("tiphys-s3")["secretKey"] == "S3CRET"
     assert token not in text and "S3CRET" not in text and "curl" in text
 
     again = install()
     assert f"0 created, 0 changed, {len(wanted) + 1} unchanged, 0 removed" in again and "No change" in again
-    assert kube.cluster.secret("tiphys-webhook")["token"] == token
+    assert kube.secret("tiphys-webhook")["token"] == token
     assert installed(kube) == wanted | own, "objects with user-supplied values must not be pruned"
 
     extra = install("--overlay", "production")
@@ -62,9 +62,9 @@ def test_install_change_overlays_and_uninstall_leave_nothing_behind(kube: Kube) 
     assert "stays: ConfigMap/mine" in shown and "would be removed: Namespace" not in shown
     kept = run("uninstall", "--yes", "--keep-secrets").output
     assert "The namespace stays" in kept
-    assert kube.cluster.secret("tiphys-webhook")["token"] == token
+    assert kube.secret("tiphys-webhook")["token"] == token
     install()
-    assert kube.cluster.secret("tiphys-webhook")["token"] == token
+    assert kube.secret("tiphys-webhook")["token"] == token
     live = kube.find(CONTROL)
     assert live is not None
     kube.delete(live)
@@ -81,7 +81,7 @@ def test_uninstall_waits_until_pods_are_deleted_and_keeps_the_namespace(kube: Ku
     def named(kind: str, name: str, version: str = "v1", **meta: Any) -> dict[str, Any]:
         return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": "trial", **meta}}
 
-    here = Kube(kube.cluster, "trial")
+    here = Kube(kube, "trial")
     install("-n", "trial")
     source = here.find(named("EventSource", "runbooks", "argoproj.io/v1alpha1"))
     assert source is not None
@@ -111,10 +111,10 @@ def test_github_endpoint_is_installed_only_on_request(kube: Kube) -> None:
     assert not named & installed(kube)
     text = install("--github", "dba/runbooks")
     assert named <= installed(kube) and "dba/runbooks" in text
-    secret = kube.cluster.secret("tiphys-github")["secret"]
+    secret = kube.secret("tiphys-github")["secret"]
     assert len(secret) > 40 and secret not in text
     assert "No change" in install(), "the repository is remembered"
-    assert kube.cluster.secret("tiphys-github")["secret"] == secret
+    assert kube.secret("tiphys-github")["secret"] == secret
     assert "--github OWNER/NAME" in run("install", "--skip-checks", "--github", "runbooks", code=1).output
     assert ("EventSource", "github") in installed(kube)
     install("--overlay", "single-node")

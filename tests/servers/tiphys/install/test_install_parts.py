@@ -65,9 +65,9 @@ def test_namespace_admin_manages_the_kit_without_argo_events(team):
     assert versions(team, ARGO, "EventBus", "EventSource", "Sensor") == {} and node_bindings(team) == {}
     assert set(versions(team, "v1", "Secret")) == {"Secret/tiphys-s3"}
     assert "ConfigMap/artifact-repositories" not in versions(team, "v1", "ConfigMap")
-    reference = team.cluster.template("failover-drill")["spec"]["artifactRepositoryRef"]
-    assert "bucket: reports" in team.cluster.config_map(reference["configMap"])[reference["key"]]
-    assert team.cluster.schedule("nightly-backup")["spec"]["schedules"] != ["30 1 * * *"]
+    reference = team.template("failover-drill")["spec"]["artifactRepositoryRef"]
+    assert "bucket: reports" in team.config_map(reference["configMap"])[reference["key"]]
+    assert team.schedule("nightly-backup")["spec"]["schedules"] != ["30 1 * * *"]
 
     tiphys("install -n orders --only-node-permissions")
     team.call("DELETE", "/api/v1/namespaces/orders/secrets/tiphys-s3")
@@ -106,7 +106,7 @@ def test_helm_kit_is_refused_but_can_be_granted_node_permissions(team):
 
 def test_doctor_checks_a_helm_kit_in_the_namespace_of_the_context(team):
     install_with_helm(team)
-    path = team.cluster.where.kubeconfig
+    path = team.where.kubeconfig
     config = yaml.safe_load(path.read_text())
     config["contexts"][0]["context"]["namespace"] = "orders"
     path.write_text(json.dumps(config))
@@ -146,7 +146,7 @@ def test_second_namespace_is_independent_of_the_first(team):
     install(S3)
     install("--node-permissions")
     assert node_bindings(first) == suffixed("tiphys")
-    assert "default" in first.cluster.config_map("artifact-repositories")
+    assert "default" in first.config_map("artifact-repositories")
 
     def state():
         return versions(first, ARGO, "WorkflowTemplate", "Sensor", "EventBus"), node_bindings(first)
@@ -154,7 +154,7 @@ def test_second_namespace_is_independent_of_the_first(team):
     before = state()
     install("-n orders")
     assert node_bindings(team) == {} and "Sensor/runbooks" in versions(team, ARGO, "Sensor")
-    assert team.cluster.secret("tiphys-webhook") != first.cluster.secret("tiphys-webhook")
+    assert team.secret("tiphys-webhook") != first.secret("tiphys-webhook")
     install("-n orders --node-permissions")
     assert node_bindings(team) == suffixed("orders")
     install("-n orders --kit")
@@ -205,7 +205,7 @@ def test_node_permissions_are_granted_only_on_request_and_then_kept(team):
 
 def test_undo_needs_no_repository_until_s3_is_configured(team):
     def undo():
-        spec = team.cluster.template("undo-transaction")["spec"]
+        spec = team.template("undo-transaction")["spec"]
         return "artifactRepositoryRef" in spec, '"S3_BUCKET"' in json.dumps(spec)
 
     install("-n orders --kit")
@@ -222,13 +222,13 @@ def test_own_bus_repository_and_runs_of_a_team_are_left_alone(team):
     team.create(named(ARGO, "Workflow", "etl", spec={"templates": [{"name": "main"}]}))
 
     def state():
-        return versions(team, ARGO, "EventBus", "Workflow"), team.cluster.config_map("artifact-repositories")
+        return versions(team, ARGO, "EventBus", "Workflow"), team.config_map("artifact-repositories")
 
     before = state()
     assert "the existing EventBus default" in install(f"-n orders --overlay production --force-conflicts {S3}")
     policies = versions(team, "networking.k8s.io/v1", "NetworkPolicy")
     assert "NetworkPolicy/tiphys-steps" in policies and "NetworkPolicy/tiphys-eventbus" not in policies
-    assert team.cluster.template("failover-drill")["spec"]["artifactRepositoryRef"]["configMap"] == "tiphys-artifacts"
+    assert team.template("failover-drill")["spec"]["artifactRepositoryRef"]["configMap"] == "tiphys-artifacts"
     tiphys("uninstall -n orders --yes")
     assert state() == before
 

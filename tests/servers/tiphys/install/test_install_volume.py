@@ -67,17 +67,17 @@ def test_commands_reach_the_gateway_without_a_manual_forward(api, monkeypatch, t
     output = tiphys(f"install {IMAGE} --kit --skip-checks --timeout 0 --backup-volume 1Gi", code=1)
     assert f"Deployment/{NAME}: 0 of 1 pods are ready" in output
     assert "no ready pod" in check_s3.check(kube, None).text
-    keys, template = kube.cluster.secret("tiphys-s3"), kube.find(DEPLOYMENT)["spec"]["template"]
+    keys, template = kube.secret("tiphys-s3"), kube.find(DEPLOYMENT)["spec"]["template"]
     with GatewayPod(tmp_path, keys["accessKey"], keys["secretKey"]) as pod:
         kube.create(named("v1", "Pod", "gateway", **template))
         status = {"status": {"podIP": pod.host, "conditions": [{"type": "Ready", "status": "True"}]}}
-        kube.cluster.call("PATCH", "/api/v1/namespaces/tiphys/pods/gateway/status", status, content_type=MERGE)
+        kube.call("PATCH", "/api/v1/namespaces/tiphys/pods/gateway/status", status, content_type=MERGE)
         generated = GeneratedArchive(pod.bucket).add()
         assert generated.back_up(1) in tiphys("backups list -n tiphys")
         finding = check_s3.check(kube, None)
         assert finding.level == "ok" and "no disaster recovery" in finding.fix[0]
         contents = {f"many/{number}": os.urandom(1 << 20) for number in range(8)}
-        with bucket_of(kube.cluster) as bucket, ThreadPoolExecutor(8) as pool:
+        with bucket_of(kube) as bucket, ThreadPoolExecutor(8) as pool:
             list(pool.map(bucket.put, contents, contents.values()))
             assert list(pool.map(bucket.get, contents)) == list(contents.values())
 
@@ -89,7 +89,7 @@ def test_only_the_installers_claim_is_given_to_a_denied_gateway(api, monkeypatch
 
     def set_status(name, **status):
         path = f"/api/v1/namespaces/denied/pods/{name}/status"
-        kube.cluster.call("PATCH", path, {"status": status}, content_type=MERGE)
+        kube.call("PATCH", path, {"status": status}, content_type=MERGE)
 
     def run(_kube, pod, create=kube.create):
         create(pod)
@@ -143,8 +143,8 @@ def test_helm_keeps_the_keys_and_the_claim(helm, api, monkeypatch):
     kube.create(named("v1", "Secret", "own", stringData={"bucket": "outside"}))
     assert "the bucket outside" in apply("install", volume | {"s3": {"existingSecret": "own"}}, ok=False)
     assert "no disaster recovery" in apply("install", volume)
-    keys = kube.cluster.secret("tiphys-s3")
+    keys = kube.secret("tiphys-s3")
     apply("upgrade", volume | {"commonLabels": {"team": "a"}})
-    assert kube.cluster.secret("tiphys-s3") == keys
+    assert kube.secret("tiphys-s3") == keys
     helm.run("uninstall", "tiphys", "-n", "helm", "--keep-history", kubeconfig=api.settings.kubeconfig)
     assert "deletionTimestamp" not in kube.find(CLAIM)["metadata"] and not kube.find(DEPLOYMENT)

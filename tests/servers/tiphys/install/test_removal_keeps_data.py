@@ -50,7 +50,7 @@ def test_kubectl_delete(kube, own_api, tmp_path):
 
 
 def test_helm_uninstall(kube, helm):
-    target = {"kubeconfig": kube.cluster.where.kubeconfig}
+    target = {"kubeconfig": kube.where.kubeconfig}
     words = ("install", "tiphys", CHART, helm.image, "-n", "tiphys", "--disable-openapi-validation")
     helm.run(*words, values={"backupVolume": {"size": "1Gi"}}, **target)
     add_data(kube)

@@ -66,7 +66,7 @@ def test_upgrade_keeps_an_image_that_the_earlier_release_did_not_save(team):
 def test_helm_upgrade_keeps_the_repository_and_takes_the_new_tag(helm, team):
     def run(verb, values, ok=True):
         words = (verb, "tiphys", CHART, "-n", "orders", "--disable-openapi-validation")
-        return helm.run(*words, values=values, kubeconfig=team.cluster.where.kubeconfig, ok=ok)
+        return helm.run(*words, values=values, kubeconfig=team.where.kubeconfig, ok=ok)
 
     assert "set image.repository" in run("install", {}, ok=False)
     assert versions(team, ARGO, "WorkflowTemplate") == {}
