@@ -74,7 +74,7 @@ def print_next_steps(cluster: str, stays_up: bool) -> None:
     if os.environ.get("KUBECONFIG"):
         commands.append("unset KUBECONFIG")
     if not stays_up:
-        commands.append(f"tiphys up && tiphys submit deploy-cluster -p cluster={cluster} -p drills=allowed --wait")
+        commands += ["tiphys up", f"tiphys submit deploy-cluster -p cluster={cluster} -p drills=allowed --wait"]
     commands += [
         f"tiphys submit failover-drill -p cluster={cluster} -p fault=switchover --wait",
         f"tiphys submit backup -p cluster={cluster} --wait",

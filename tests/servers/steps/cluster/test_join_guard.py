@@ -118,7 +118,7 @@ def test_changes_and_rollbacks_that_join_members_are_guarded(kube, group, monkey
         def plan(self):
             return Plan()
 
-        def outputs(self, summary):
+        def outputs(self, summary, found):
             return summary
 
     Restart(TargetOptions(namespace=kube.namespace, cluster="demo")).run()

@@ -304,7 +304,7 @@ def test_transactions_above_the_group_limit_are_split(
     load_chunk = load_rows.load_chunk
 
     def load_in_large_transactions(*arguments: Any) -> None:
-        load_chunk(*arguments[:5], 1 << 20, arguments[6])
+        load_chunk(*arguments[:5], 1 << 20, *arguments[6:])
 
     monkeypatch.setattr(load_rows, "load_chunk", load_in_large_transactions)
     try:
