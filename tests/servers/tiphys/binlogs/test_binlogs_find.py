@@ -14,8 +14,10 @@ from rich.cells import cell_len
 
 from steps.backups.binlogs.archive.layout import Archive
 from tests.help.backups.binlogs import Archived, sql
+from tests.help.cluster.group_cluster import make_pod
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.scanning import same_without_scanner
+from tests.help.mysql.tls import forget_certificates
 from tests.help.tiphys.binlogs_cli import bucket as bucket  # Imported as a pytest fixture.
 from tests.help.tiphys.binlogs_cli import listed, run, secret
 from tests.help.tiphys.binlogs_cli import shop as shop  # Imported as a pytest fixture.
@@ -190,6 +192,10 @@ def test_live_server_names_the_columns_only_of_an_unchanged_table(shop, kube):
     assert "there is no backup" in shown(shop, same)["tables"][0]["namesUnknown"]
     assert "--key @1=4711" in " ".join(run(shop, "binlogs list --table shop.t --key 1", code=1).split())
     live = ("--mysql", shop.primary.address)
+    assert f"no pod of {shop.name} has it" in shown(shop, same, *live)["tables"][0]["namesUnknown"]
+    make_pod(kube, f"{shop.name}-0", shop.primary.address, "mysqld", "mysql", "node-0")
+    kube.label("pods", f"{shop.name}-0", {"mysql.oracle.com/cluster": shop.name})
+    forget_certificates()
     assert shown(shop, same, *live)["rows"][0]["after"] == {"id": 1, "note": None}
     assert shown(shop, altered, *live)["rows"][0]["after"] == {"@1": 1, "@2": 2}
 

@@ -20,6 +20,7 @@ import pytest
 
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, Manifest
+from steps.backups.dump_format.row_hash import RowHash
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import Keyring
@@ -304,7 +305,10 @@ def test_stored_column_computed_in_another_time_zone_is_reported(world: BackedUp
 
 
 @pytest.mark.variation
-def test_rows_of_an_earlier_release_are_compared_by_their_sha256(world: BackedUpServer, modify: Any) -> None:
+def test_rows_of_an_earlier_release_are_compared_by_their_sha256(
+    world: BackedUpServer, modify: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("steps.backups.dumping.writer.RowHash", lambda **_: RowHash(uses_blake3=False))
     earlier, _ = back_up(BackupJob(alone(ADDRESS, "earlier"), ROOT, world.bucket, "tiphys", Selection((SCHEMA,)), 1))
     assert b"dataSha256" in earlier.dump() and b"dataSha256" not in world.manifest.dump()
     world = dataclasses.replace(world, folder=backup_prefix(earlier.name))
