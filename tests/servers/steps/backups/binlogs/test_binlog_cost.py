@@ -221,7 +221,8 @@ def test_the_bundler_retries_and_leaves_out_damaged_pieces(bucket, proxy, monkey
         read(generated, generated.gtids(97))
 
 
-def test_an_export_uses_bundles_and_reads_past_damage(bucket, tmp_path):
+def test_an_export_uses_bundles_and_reads_past_damage(bucket, tmp_path, monkeypatch):
+    monkeypatch.setattr("tiphys.binlogs.reading.uses_key", lambda _: False)
     generated = GeneratedArchive(bucket, first=95).add(9)
     Bundler(generated.archive).write_missing()
     bucket.delete(generated.archive.piece(97).file)

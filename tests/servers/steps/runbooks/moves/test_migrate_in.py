@@ -62,7 +62,7 @@ def test_preflight_lists_all_obstacles_and_its_statements_remove_them(sides):
     assert before == [sql(each, "SHOW BINARY LOGS") for each in (sides.source, sides.target)] and not sides.move
     assert [run_printed(each.manual, sides.source, None) for each in refused.value.advice] == [True] * 6
     sql(sides.target, "DROP DATABASE other")
-    assert "are not verified" in migrate(dry_run=True).summary and not sides.move
+    assert migrate(dry_run=True).verdict == "planned" and not sides.move
     assert follow(*advice.take_offered()).verdict == "following"
     assert "equal the source" in follow(*advice.take_offered()).summary
 
