@@ -15,6 +15,7 @@ from tiphys.errors import ToolError
 
 def root_login(api: Cluster, resource: InnoDBCluster) -> Credentials:
     """Return the root account. As in a step, it logs in only to the cluster's own servers and Routers."""
+    api.secret(resource.root_secret)  # This client's errors name the user's missing right, and not a service account's.
     try:
         return root_credentials(api.step_client(), resource)
     except StepError as error:

@@ -166,14 +166,12 @@ def test_refused_port_forward_names_the_permission(monkeypatch):
 
 
 @pytest.mark.variation
-def test_certificate_is_verified_if_the_setting_is_on(kube):
+def test_certificate_is_verified_with_the_clusters_ca(kube):
     kube.create("secrets", secret("demo-ca", **{"ca.pem": issued()["ca.pem"]}))
-    settings = {"metadata": {"name": "tiphys-settings"}, "data": {"mysql-tls-verify": "on"}}
-    kube.create("configmaps", {"apiVersion": "v1", "kind": "ConfigMap", **settings})
     try:
-        assert "cannot be verified with the CA in Secret demo-ca" in run(DEMO, "binlogs list", code=1)
+        assert "Check the CA in Secret demo-ca" in run(DEMO, "binlogs list", code=1)
     finally:
-        kube.delete("configmaps", "tiphys-settings")
+        kube.delete("secrets", "demo-ca")
 
 
 @pytest.mark.soak
