@@ -194,7 +194,9 @@ def test_live_server_names_the_columns_only_of_an_unchanged_table(shop, kube):
     live = ("--mysql", shop.primary.address)
     assert f"no pod of {shop.name} has it" in shown(shop, same, *live)["tables"][0]["namesUnknown"]
     make_pod(kube, f"{shop.name}-0", shop.primary.address, "mysqld", "mysql", "node-0")
-    kube.label("pods", f"{shop.name}-0", {"mysql.oracle.com/cluster": shop.name})
+    # The command would take the definitions from a member's own binlogs, so this pod is a read replica.
+    labels = {"mysql.oracle.com/cluster": shop.name, "mysql.oracle.com/instance-type": "read-replica"}
+    kube.label("pods", f"{shop.name}-0", labels)
     forget_certificates()
     assert shown(shop, same, *live)["rows"][0]["after"] == {"id": 1, "note": None}
     assert shown(shop, altered, *live)["rows"][0]["after"] == {"@1": 1, "@2": 2}
