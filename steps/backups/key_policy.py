@@ -34,7 +34,7 @@ SOURCES = {
 UNENCRYPTED = "unencrypted"
 """The value of the parameter `accept` with which a person accepts unencrypted data."""
 ACCEPTED_VARIABLE = "TIPHYS_UNENCRYPTED_ACCEPTED"
-_OFF = ("off", "false", "")
+_OFF = ("off", "false", "no", "")
 
 accept_option = option(
     "--accept",

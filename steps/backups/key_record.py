@@ -31,10 +31,11 @@ def require_key_if_used(bucket: Bucket, keyring: Keyring | None, namespace: str,
 
     This covers an installation that has no record yet, because it was just upgraded or reinstalled.
     """
-    if keyring or os.environ.get(RETIRED_VARIABLE, "").strip():
+    if keyring:
         return
+    retired = os.environ.get(RETIRED_VARIABLE, "").strip()
     for name, fingerprint in _newest_data(bucket, namespace, cluster):
-        if fingerprint != PLAIN:
+        if fingerprint not in (PLAIN, retired):
             raise missing_key(f"{name} of {cluster} is encrypted with", fingerprint)
 
 

@@ -47,8 +47,9 @@ def test_writer_without_a_key_is_refused(variable, value):
         keyring_for_upload(api)
 
 
-def test_only_retiring_the_last_key_ends_the_requirement():
-    used = {USED_VARIABLE: "0123", REQUIRED_VARIABLE: "off"}
+@pytest.mark.parametrize("off", ["off", "No"])
+def test_only_retiring_the_last_key_ends_the_requirement(off):
+    used = {USED_VARIABLE: "0123", REQUIRED_VARIABLE: off}
     assert Keyring.read(used | {RETIRED_VARIABLE: "0123"}) is None
     with pytest.raises(Refused, match="set retired-backup-key to 0123"):
         Keyring.read(used | {RETIRED_VARIABLE: "4567"})
@@ -66,7 +67,10 @@ def test_writer_without_a_key_or_record_stops_after_encrypted_data(bucket, monke
         made.add()
     with pytest.raises(Refused, match=f"{encrypted} of {made.cluster} is encrypted"):
         require_key_if_used(bucket, None, "tiphys", made.cluster)
-    monkeypatch.setenv(RETIRED_VARIABLE, "0123")
+    monkeypatch.setenv(RETIRED_VARIABLE, "4567")
+    with pytest.raises(Refused, match="has no key"):
+        require_key_if_used(bucket, None, "tiphys", made.cluster)
+    monkeypatch.setenv(RETIRED_VARIABLE, "0123" if encrypted == "backup" else made.keyring.current.fingerprint)
     require_key_if_used(bucket, None, "tiphys", made.cluster)
 
 
