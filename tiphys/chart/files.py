@@ -15,6 +15,7 @@ from importlib.metadata import version
 from typing import Any
 
 from eventsources.scopes import route_scopes
+from steps.backups import key_policy
 from steps.clients.kube.api import Object
 from steps.orchestration.notify.settings import NOTIFY_SECRET
 from tiphys.install import images, kustomize, parts, schema, shared_bus
@@ -31,7 +32,7 @@ Each of the chart's other object folders is named after an installable part of T
 """
 NAMESPACE = "@NAMESPACE@"
 WEBHOOK = "tiphys-webhook"
-SECRETS = {"tiphys-s3": "@S3_SECRET@", WEBHOOK: "@WEBHOOK_SECRET@", "tiphys-backup-key": "@BACKUP_KEY_SECRET@"}
+SECRETS = {"tiphys-s3": "@S3_SECRET@", WEBHOOK: "@WEBHOOK_SECRET@", key_policy.SECRET: "@BACKUP_KEY_SECRET@"}
 """The placeholder for each Secret's name, keyed by the Secret's default name."""
 
 

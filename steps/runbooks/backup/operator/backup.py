@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
+from steps.backups import key_policy
 from steps.backups.catalog.origin import OPERATOR_REQUESTS, origin_fields
 from steps.backups.documents import InvalidDump, dumps
 from steps.backups.dump_format.ddl_writer import account_literal
@@ -89,9 +90,9 @@ def back_up_by_operator(
         BadParameters: The operator does not support the requested options. Nothing was changed.
         Temporary: The group has no primary.
     """
-    if environment.get("TIPHYS_BACKUP_KEY"):
+    if environment.get(key_policy.KEY_VARIABLE):
         raise BadParameters(
-            "The Secret tiphys-backup-key enables backup encryption, which the operator does not support. Use "
+            f"The Secret {key_policy.SECRET} enables backup encryption, which the operator does not support. Use "
             "method=tiphys."
         )
     settings = mysqlbackup.operator_s3_settings(environment)
