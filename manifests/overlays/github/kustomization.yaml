@@ -8,3 +8,4 @@ resources:
   - ../../base
 components:
   - component
+  - ../../node-permissions/without

@@ -6,3 +6,4 @@ resources:
   - ../../base
 components:
   - component
+  - ../../node-permissions/without

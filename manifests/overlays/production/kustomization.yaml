@@ -7,3 +7,4 @@ resources:
   - ../../base
 components:
   - component
+  - ../../node-permissions/without

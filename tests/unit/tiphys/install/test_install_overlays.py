@@ -17,9 +17,14 @@ from tiphys.install import images, kustomize, pack
 
 @pytest.mark.parametrize("size", ["single-node", "production"])
 def test_install_objects_match_the_overlay_folder(size: str) -> None:
-    objects = pack.load(pack.InstallOptions((size,)), "tiphys").objects
+    objects = pack.load(pack.InstallOptions((size,), node_permissions=False), "tiphys").objects
     assert named(objects[1:]) == named(kustomize.build(MANIFESTS / "overlays" / size))
     assert objects[0]["kind"] == "Namespace"
+
+
+@pytest.mark.parametrize("name", pack.overlays())
+def test_overlay_grants_nothing_outside_its_namespace(name: str) -> None:
+    assert not {item["kind"] for item in kustomize.build(MANIFESTS / "overlays" / name)} & kustomize.CLUSTER_WIDE
 
 
 def test_load_balancer_rejects_a_query_string_before_it_forwards() -> None:
