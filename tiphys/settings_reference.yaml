@@ -290,6 +290,7 @@
     tiphys.dev/update-strategy: An annotation with the StatefulSet's original update strategy, during an upgrade.
     tiphys.dev/created-by: An annotation with the run whose restore created the cluster.
     tiphys.dev/like: An annotation with the cluster whose spec was copied.
+    tiphys.dev/succeeds: An annotation with the lost cluster that a restore has replaced with this one.
     tiphys.dev/restore: An annotation with the parameters of the restore that created the cluster, until it ends.
     tiphys.dev/restore-servers: An annotation with the number of servers that the cluster will have after the restore.
     tiphys.dev/physical-backup: An annotation with the physical backup from which the cluster was created.

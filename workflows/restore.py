@@ -27,7 +27,10 @@ staging schemas and then swapped in atomically, and the old tables move to schem
 and row counts are checked. If a restore is interrupted, run it again to continue. `replace` keeps the
 objects that the backup's filters left out. `dry-run` lists what would be created, replaced and kept.
 
-With `create`, set `like=backup` to give the new cluster the storage, resources, settings, TLS, placement and service
+If the cluster that was backed up is gone, a new cluster is its successor: it gets the source's spec, safeguards,
+schedules and events, and with `backup=latest` every archived write. Otherwise it is a copy, whose events do not run.
+
+With `create`, set `like=backup` to give a copy the storage, resources, settings, TLS, placement and service
 account of the cluster that was backed up, even if it no longer exists. `like=CLUSTER` copies them from a live cluster.
 
 A physical backup is restored only as a whole, with `create`. All servers of the new cluster clone it at the same time.
@@ -38,7 +41,7 @@ It can also read dumps from MySQL Shell and from Oracle's operator (MySQLBackup)
 """
 
 FIRST = (
-    *("cluster", "backup", "from-cluster", "create", "schemas", "tables", "replace"),
+    *("cluster", "backup", "from-cluster", "create", "role", "schemas", "tables", "replace"),
     *("invisible-key", "accept-missing", "parallel"),
 )
 SIZE = ("cpu", "memory", "storage-class", "profile")
@@ -46,9 +49,8 @@ LAST = ("abandon", "dry-run", "from-bucket", "from-namespace", *SIZE)
 CREATE = "{{workflow.parameters.create}} == true"
 EXISTING = "{{workflow.parameters.create}} != true"
 PROCEEDS = "{{steps.find-backup.outputs.parameters.goes-on}} == true"
-COPY = PROCEEDS + " && '{{workflow.parameters.like}}' != ''"
+COPY = PROCEEDS + " && '{{steps.find-backup.outputs.parameters.like}}' != ''"
 CLONE = PROCEEDS + " && '{{steps.find-backup.outputs.parameters.kind}}' == 'physical'"
-_GROW_TO = {"grow-to": "{{workflow.parameters.servers}}"}
 
 
 def build() -> WorkflowTemplate:
@@ -85,12 +87,12 @@ def build() -> WorkflowTemplate:
             Step(name="into-existing-cluster", template="restore-into-existing", when=EXISTING)
 
         with Steps(name="restore-into-existing"):
-            call(restore, restore_container, values={**_GROW_TO, "chosen": ""})
+            call(restore, restore_container, values={"grow-to": "1", "chosen": ""})
     return template
 
 
 def restore_parameters() -> dict[str, ParameterModel]:
-    """Return the parameters of a restore by name. Unlike those of deploy-cluster, its counts have defaults."""
+    """Return the parameters of a restore by name."""
     own = {each.name: each for each in workflow_parameters([restore, find_backup])}
     return own | {each.name: each for each in workflow_parameters([deploy_cluster]) if each.name not in own}
 
@@ -110,10 +112,11 @@ def creation_template(fixed: dict[str, str]) -> tuple[Steps, Container]:
     restore_container = container(restore, s3=True, backup_key=True, size=MOVING)
     restore_container.name = "restore-backup"
 
-    for_clone = {"backup": _found("found"), "start-with": _found("servers")}
+    decided = {name: _found(name) for name in ("role", "like")}
+    for_clone = decided | {"backup": _found("found"), "start-with": _found("servers")}
     for_copy = for_clone | {"version": _found("version"), "mycnf": _found("overrides")}
     for_deploy = {name: _found(name) for name in ("version", "servers", "mycnf", "routers", "storage")}
-    for_restore = _GROW_TO | {"chosen": _found("found")}
+    for_restore = decided | {"until": _found("until"), "grow-to": _found("final-servers"), "chosen": _found("found")}
 
     # find-backup has no condition here, because some Argo versions hang if a step reads a skipped step's output.
     with Steps(name="create-and-restore") as create:

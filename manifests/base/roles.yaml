@@ -60,9 +60,10 @@ rules:
   - apiGroups: [""]
     resources: ["pods/log"]
     verbs: ["get"]
+  # A restored copy gets no pod label that a Service selects.
   - apiGroups: [""]
     resources: ["services"]
-    verbs: ["get"]
+    verbs: ["get", "list"]
   # restore checks that the account in a copied spec exists.
   - apiGroups: [""]
     resources: ["serviceaccounts"]

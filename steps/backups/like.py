@@ -4,17 +4,22 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, Manifest
-from steps.backups.dump_format.source import Source, read_all
+from steps.backups.dump_format.source import S3Source, Source, read_all
 from steps.backups.dump_format.source_settings import SourceSettings
 from steps.backups.loading.settings_plan import unapplied_settings
+from steps.backups.restore_role import RestoreRole
+from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.copy import without_production, without_selected_labels
 from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest
 from steps.cluster.model.spec.references import excessive_access
 from steps.cluster.model.spec.source import SourceSpec
 from steps.core.declare import option
+from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import log
 from steps.core.parameters import CLUSTER_NAME
@@ -33,9 +38,31 @@ like = option(
     type=CLUSTER_NAME,
     default=None,
     help="Name of a cluster whose settings the new cluster copies, or `backup` to copy the settings that are stored in "
-    "the backup. The settings are storage, resources, mycnf, TLS, placement, service account and size. A parameter "
-    "that differs from its default overrides the copied setting. If empty, no settings are copied.",
+    "the backup. The settings are storage, resources, mycnf, TLS, placement, service account and size, and the "
+    "backup's persisted variables. Other parameters override them. If empty, it is `backup` for a successor.",
 )
+
+
+def source_for(kube: Kube, like: str, dump: Source, backup: str, *, cluster: str, role: RestoreRole) -> SourceSpec:
+    """Return the part of `read_source` that a new cluster in this role may take."""
+    source = read_source(kube, like, dump, backup)
+    if role is RestoreRole.COPY:
+        source = without_production(source)
+    takes_clients = role is not RestoreRole.COPY and kube.find_cluster(source.name) is None
+    if takes_clients:
+        return source
+    selectors = [lookup(service, "spec", "selector") or {} for service in kube.all("services")]
+    return without_selected_labels(source, cluster, selectors)
+
+
+def read_manifest(bucket: Bucket, backup: str) -> Manifest:
+    return Manifest.parse(read_all(S3Source(bucket, backup_prefix(backup)), MANIFEST), physical=True)
+
+
+def stored_spec(bucket: Bucket, backup: str) -> SourceSpec | None:
+    """Return the InnoDBCluster that a backup of Tiphys records, or None if it records none."""
+    document = read_manifest(bucket, backup).cluster_spec
+    return SourceSpec.parse(document, backup) if document else None
 
 
 def read_source(kube: Kube, like: str, dump: Source, backup: str) -> SourceSpec:
@@ -78,7 +105,7 @@ def report_unapplied(cluster: str, source: SourceSettings, given: str, copied: s
         log(
             "warning-given",
             message=f"{cluster} will lack these settings, which its source had from SET PERSIST: {settings}. Apply "
-            "those that you need with set-config before clients connect.",
+            "those that you need with set-config before clients connect, or set like=backup.",
         )
     return [f"persisted[{name}]" for name in lacks]
 
@@ -86,15 +113,14 @@ def report_unapplied(cluster: str, source: SourceSettings, given: str, copied: s
 def sized_like(source: SourceSpec, request: ClusterRequest) -> ClusterRequest:
     """Return `request` with the server count, Router count and volume size of the source cluster.
 
-    A count that differs from its default is kept, and so is a given size. With a profile, `build_cluster` decides it.
+    A given count or size is kept. With a profile, `build_cluster` decides the size.
     """
-    default = DEFAULT_REQUEST
     copies_storage = not request.overrides_storage and not request.profile
     return replace(
         request,
-        servers=source.servers if request.servers == default.servers else request.servers,
-        routers=min(source.routers, 9) if request.routers == default.routers else request.routers,
-        storage=(source.storage or default.storage) if copies_storage else request.storage,
+        servers=request.servers if request.overrides_servers else source.servers,
+        routers=request.routers if request.overrides_routers else min(source.routers, 9),
+        storage=(source.storage or DEFAULT_REQUEST.storage) if copies_storage else request.storage,
     )
 
 

@@ -49,16 +49,6 @@ def _backup(values: _Values) -> str:
     return " ".join(filter(None, [result, values.get("behind"), values.get("base-choice")]))
 
 
-def _restore(values: _Values) -> str:
-    if values["verdict"] != "complete":
-        return ""
-    target = f"the new cluster {values['cluster']}" if values.get("create") == "true" else values["cluster"]
-    content = f"{_rows(values)} from " if int(values["rows"]) else ""
-    replayed = int(values.get("transactions") or 0)
-    replay = f", and replayed {counted(replayed, 'transaction')}" if replayed else ""
-    return f"Restored {content}{values['backup']} into {target}{replay}."
-
-
 def _verification(values: _Values) -> str:
     if values["verdict"] != "PASS":
         return ""
@@ -121,7 +111,6 @@ _SENTENCES: Mapping[str, Callable[[_Values], str]] = {
     "load-sample-data": _sample_data,
     "node-drain-drill": _drill,
     "prune-backups": _pruning,
-    "restore": _restore,
     "scale-cluster": _scaling,
     "verify-backup": _verification,
 }

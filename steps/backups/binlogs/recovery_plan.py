@@ -50,6 +50,10 @@ class NotArchivedYet(Refused):
     """The target is after the end of the archive. A running archiver may still reach it."""
 
 
+class ArchiveGap(Refused):
+    """Transactions between the backup and the target were purged before they were archived."""
+
+
 class UncertainTime(Refused):
     """The commit times do not show where the target is. `doubt` has the commits that may be on either side of it."""
 
@@ -225,7 +229,7 @@ def _check_gaps(extent: Extent, backup: Backup, wanted: GtidSet, backups: Sequen
     span = span_of(backup, extent)
     unconfirmed = span.gap if span and wanted and not is_confirmed(backup, extent, span.gap) else None
     if gap := next((gap for gap in extent.last.gaps if gap.gtids & wanted), unconfirmed):
-        raise Refused.because(
+        raise ArchiveGap.because(
             [
                 f"the binlog archive has a gap after backup {backup.name}: {gap} were purged before they were "
                 f"archived. {_recovery_advice(extent, backups)}"
@@ -258,7 +262,7 @@ def _check_coverage(extent: Extent, newest: Backup, target: RecoveryTarget) -> N
     reached = extent.last.known.contains(in_backup) and (is_confirmed(newest, extent) or in_backup == extent.last.known)
     if target.is_latest and not reached and not (target.skip and belongs_to(newest, extent.archive.history)):
         raise NotArchivedYet.because(
-            [f"{ends}, and backup {newest.name} is newer. Omit `until` to restore that backup"]
+            [f"{ends}, and backup {newest.name} is newer. Set until=backup to restore that backup"]
         )
     for gap in extent.last.gaps:
         if target.gtid and target.gtid in gap.gtids:
@@ -412,7 +416,7 @@ def _recovery_advice(extent: Extent, backups: Sequence[Backup]) -> str:
     """Return advice that lists the recoverable periods."""
     oldest_by_end = {span.end: span for backup in backups if (span := target_span(backup, extent))}
     spans = ", or from ".join(map(str, reversed(oldest_by_end.values())))
-    return f"Choose a time from {spans}" if spans else "Omit `until` to restore only a backup"
+    return f"Choose a time from {spans}" if spans else "Set until=backup to restore only a backup"
 
 
 def _survey(

@@ -21,6 +21,7 @@ from steps.backups.catalog.model import Backup, Catalog, UnfinishedBackup
 from steps.backups.catalog.origin import (
     NAMESPACE_FIELD,
     OWNER_FIELD,
+    cluster_of,
     origin_of,
     read_origin,
 )
@@ -364,6 +365,7 @@ def _check_named(bucket: Bucket, backup: str, cluster: str, namespace: str, *, p
     prefix = backup_prefix(backup)
     keys = bucket.holder(prefix).keys(prefix)
     if not keys:
+        cluster = cluster_of(backup) or cluster
         raise BadParameters(f"{bucket.url()} has no backup {backup}. {_suggest_backups(bucket, cluster, namespace)}")
 
     has_manifest = prefix + MANIFEST in keys

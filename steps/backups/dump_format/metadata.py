@@ -5,12 +5,13 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from steps.backups.documents import InvalidDump, loads
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.coverage import COMPLETE, Coverage
 from steps.backups.dump_format.ddl_reader import TableShape, create_table, statements, table_shape
+from steps.backups.dump_format.definers import locked_definers
 from steps.backups.dump_format.json_types import TYPES_SUFFIX
 from steps.backups.dump_format.layout import SUFFIX, chunk_length
 from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
@@ -130,6 +131,7 @@ class RestorePlan:
         coverage: The filters that the dump was made with.
         tablespaces: The general tablespaces of a physical backup. A dump has none.
         json_types: Whether the load restores the types of the values in JSON documents.
+        only_definers: Whether `users` has only the locked definers of the selected objects.
     """
 
     place: str
@@ -145,6 +147,7 @@ class RestorePlan:
     coverage: Coverage = COMPLETE
     tablespaces: tuple[str, ...] = ()
     json_types: bool = False
+    only_definers: bool = False
 
     @property
     def scope(self) -> Scope:
@@ -230,7 +233,12 @@ class _MetadataReader:
 
 
 def read_plan(
-    source: Source, only: Sequence[str] = (), tables: Sequence[tuple[str, str]] = (), *, users: bool = True
+    source: Source,
+    only: Sequence[str] = (),
+    tables: Sequence[tuple[str, str]] = (),
+    *,
+    users: bool = True,
+    definers: bool = False,
 ) -> RestorePlan:
     """Read a dump's metadata, and verify that all of its files exist and have the right size.
 
@@ -238,6 +246,7 @@ def read_plan(
         only: Schemas to restore. If this and `tables` are both empty, everything is restored.
         tables: Individual tables to restore, as (schema, table).
         users: Whether to restore accounts and grants. They are never restored with `only` or `tables`.
+        definers: Whether `only` and `tables` bring the definers of their objects, as locked accounts.
 
     Raises:
         InvalidDump: The dump is damaged, incomplete or has a newer format.
@@ -267,7 +276,7 @@ def read_plan(
     bar = Progress("backup metadata", sum(file.endswith(".json") for file in reader.sizes), "tables")
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         schemas = tuple(_schema(reader, pool, name, instance.basenames, chosen.get(name), bar) for name in names)
-    return RestorePlan(
+    plan = RestorePlan(
         place=source.place,
         fingerprint=fingerprint,
         instance=instance,
@@ -281,6 +290,12 @@ def read_plan(
         coverage=Coverage.of(instance.rest, reader.manifest, (item for each in schemas for item in each.objects())),
         json_types=bool(reader.manifest and reader.manifest.json_types),
     )
+    if plan.whole or not definers:
+        return plan
+    definitions = [table.triggers for table in plan.tables]
+    definitions += [view.ddl for schema in schemas for view in schema.views]
+    definitions += [schema.ddl for schema in schemas if not schema.partial]
+    return replace(plan, users=locked_definers(reader.text_if_there(layout.USERS_SQL), definitions), only_definers=True)
 
 
 def _check_capabilities(place: str, instance: layout.Instance) -> None:

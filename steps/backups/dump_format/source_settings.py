@@ -1,7 +1,7 @@
 """The source server's settings, plugins and components that affect loading or replaying a backup.
 
-Only the variables listed here are applied. All are switches, numbers or keywords. Other persisted variables are
-recorded so that a restore can name them, without any value that could be a secret.
+The variables listed here are applied before a load. All are switches, numbers or keywords. Other persisted variables
+are recorded for a restore with `like`, without any value that could be a secret.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ MANAGED = re.compile(
     r"|auto_increment_(increment|offset)|gtid_mode|enforce_gtid_consistency"
 )
 """Variables that the operator and MySQL Shell persist. Each cluster has its own values."""
-_PLAIN_VALUE = re.compile(r"[\w,.+/-]*|[+-]\d+:\d+", re.ASCII)
+_PLAIN_VALUE = re.compile(r"[\w,.+/-]*|[+-]\d+:\d+|\w+=o(n|ff)(,\w+=o(n|ff))*", re.ASCII)
 _PERSISTED = "SELECT LOWER(variable_name), variable_value FROM performance_schema.persisted_variables ORDER BY 1"
 
 _PLUGINS = """

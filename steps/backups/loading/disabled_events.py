@@ -29,7 +29,7 @@ _EVENTS = f"""
 SELECT event_schema, event_name, status, definer, character_set_client, collation_connection
 FROM information_schema.events WHERE {OTHER_EVENTS} ORDER BY 1, 2
 """
-WHY = "keep-events-disabled is set"
+WHY = "this is a copy, or keep-events-disabled is set"
 
 
 class _EventRow(NamedTuple):

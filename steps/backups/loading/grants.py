@@ -34,8 +34,7 @@ def grant_privileges(target: Target, plan: RestorePlan, accounts: Sequence[str],
     would have too many privileges.
     """
     todo = [s for s in statements(plan.users) if s.kind and s.kind != "user" and s.name in accounts]
-    literal_names = plan.instance.rest.get("partialRevokes")
-    if any(_REVOKE.match(s.sql) or (literal_names and _has_wildcard(s.sql)) for s in todo):
+    if needs_partial_revokes(plan, accounts):
         allow_partial_revokes(target)
     tables = {(table.meta.schema.lower(), table.meta.table.lower()) for table in plan.tables}
     restored = []
@@ -45,6 +44,13 @@ def grant_privileges(target: Target, plan: RestorePlan, accounts: Sequence[str],
                 if _grant(connection, account, list(group), tables, missing):
                     restored.append(account)
     log("accounts-restored", accounts=restored)
+
+
+def needs_partial_revokes(plan: RestorePlan, accounts: Sequence[str]) -> bool:
+    """Return whether the accounts would have more privileges than on the source without `partial_revokes`."""
+    grants = (s.sql for s in statements(plan.users) if s.kind != "user" and s.name in accounts)
+    literal_names = plan.instance.rest.get("partialRevokes")
+    return any(_REVOKE.match(sql) or (literal_names and _has_wildcard(sql)) for sql in grants)
 
 
 def _grant(

@@ -16,6 +16,7 @@ from steps.backups.loading.adapt import (
     with_reads_sql_data,
     without_version_comment,
 )
+from steps.backups.loading.grants import needs_partial_revokes
 from steps.backups.loading.indexes import DeferredIndexes
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import SQL_MODE
@@ -161,6 +162,22 @@ def missing_accounts(connection: Connection, plan: RestorePlan) -> list[str]:
     """Return the dump's restorable accounts that the server does not have."""
     existing = {(str(user), str(host).lower()) for user, host in query(connection, "SELECT user, host FROM mysql.user")}
     return [name for name in restorable_accounts(plan) if _parse_account(name) not in existing]
+
+
+def accounts_to_create(connection: Connection, existing: ExistingObjects, plan: RestorePlan) -> list[str]:
+    """Return the missing accounts, unless their old credentials could give access to the cluster's other schemas."""
+    accounts = missing_accounts(connection, plan)
+    if not (accounts and (unrelated := unrelated_schemas(existing, plan))):
+        return accounts
+    # Locked definers cannot log in, but enabling partial_revokes for them would change the grants of other accounts.
+    if plan.only_definers and (_has_partial_revokes(connection) or not needs_partial_revokes(plan, accounts)):
+        return accounts
+    log("accounts-skipped", accounts=accounts, because="the cluster has other schemas", schemas=unrelated)
+    return []
+
+
+def _has_partial_revokes(connection: Connection) -> bool:
+    return bool(query(connection, "SELECT @@partial_revokes")[0][0])
 
 
 def unrelated_schemas(existing: ExistingObjects, plan: RestorePlan) -> list[str]:

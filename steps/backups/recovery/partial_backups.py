@@ -2,16 +2,49 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
+from contextlib import suppress
+from itertools import dropwhile
 
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.archive.spans import gtids_of
-from steps.backups.binlogs.recovery_plan import holds_more
+from steps.backups.binlogs.recovery_plan import MAX_EXTRA_REPLAY, holds_more
 from steps.backups.catalog.missing_files import has_all_files
 from steps.backups.catalog.model import Backup
 from steps.backups.catalog.verifications import FAIL
+from steps.backups.like import stored_spec
+from steps.clients.mysql.name_pattern import split_patterns
 from steps.clients.s3.bucket import Bucket
 from steps.core.log import log
+
+
+def without_one_offs(bucket: Bucket, backups: Sequence[Backup]) -> list[Backup]:
+    """Return a cluster's backups, newest first, without the leading ones that exclude more than its usual backups."""
+    return list(dropwhile(lambda backup: _is_one_off(bucket, backup, backups), backups))
+
+
+def _is_one_off(bucket: Bucket, backup: Backup, backups: Sequence[Backup]) -> bool:
+    if not backup.exclude:
+        return False
+    earlier = [each for each in backups if each.begin < backup.begin and each.verdict != FAIL]
+    fuller = next((each for each in earlier if holds_more(each, backup) and has_all_files(bucket, each.name)), None)
+    if fuller is None or set(backup.exclude) <= _scheduled_exclusions(bucket, backup):
+        return False
+    # A schedule outside Tiphys can be recognized only by its repeated backups.
+    is_repeated = any(each.selection == backup.selection for each in earlier)
+    return not is_repeated or backup.begin - fuller.begin <= MAX_EXTRA_REPLAY
+
+
+def _scheduled_exclusions(bucket: Bucket, backup: Backup) -> set[str]:
+    """Return the patterns that the cluster's scheduled backups excluded when this backup was made."""
+    source = stored_spec(bucket, backup.name)
+    patterns: set[str] = set()
+    for text in source.annotations.values() if source else ():
+        with suppress(ValueError):  # An annotation that cannot be split starts no backup.
+            values = [word.removeprefix("exclude=") for word in shlex.split(text) if word.startswith("exclude=")]
+            patterns.update(pattern for value in values for pattern in split_patterns(value))
+    return patterns
 
 
 def best_of_latest(bucket: Bucket, backups: Sequence[Backup]) -> Backup:

@@ -25,6 +25,7 @@ from steps.backups.loading.strict_mode import require_strict_tables
 from steps.backups.recovery.conflicts import foresee, replay_around_conflicts
 from steps.backups.recovery.durability import check_binary_log, resume_syncing, unsynced_binary_log
 from steps.backups.recovery.replay_settings import source_values
+from steps.backups.recovery.replayed_events import restore_event_statuses
 from steps.backups.recovery.uncertain_accounts import LiveValue
 from steps.backups.restoring.load import LOCK_SECONDS, RestoreOutputs, check_server, check_tables, restore_from
 from steps.backups.restoring.stored_request import RECOVERY, Parameters, save_parameters
@@ -56,6 +57,7 @@ def recover(
     accept_missing: bool = False,
     later_settings: Mapping[str, str] | None = None,
     keep_events_disabled: bool = False,
+    restores_event_statuses: bool = False,
     parameters: Parameters | None = None,
     live_settings: Mapping[str, LiveValue] | None = None,
 ) -> RestoreOutputs:
@@ -64,7 +66,8 @@ def recover(
     `later_settings` are the settings that changed on the source between the backup and the target (see `live_source`).
     Skipping transactions or excluding tables can cause conflicts with later transactions. With `accept_missing`, these
     conflicts are listed in the outputs instead of stopping the recovery. If `live_settings` is given, accounts are
-    listed too if their privileges depend on a setting that it does not confirm (see `uncertain_accounts`).
+    listed too if their privileges depend on a setting that it does not confirm (see `uncertain_accounts`). Without
+    `restores_event_statuses`, no event runs that the replay has created or altered.
 
     Raises:
         Refused: The cluster is not empty, is incompatible or is past the target, or the plan has conflicts.
@@ -117,6 +120,8 @@ def recover(
             state.save(connection)
         with unsynced_binary_log(connection, target, state):
             outputs = _replay(connection, target, plan, state, script, accept_missing, live_settings)
+        if restores_event_statuses:
+            restore_event_statuses(target, plan)
         if keep_events_disabled:
             disable_events(connection, target, state)
         outputs = replace(outputs, disabled_events=list_disabled(connection, state))

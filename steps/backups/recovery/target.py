@@ -16,6 +16,7 @@ from steps.backups.binlogs.archive.installations import recovery_sources
 from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.recovery_plan import (
+    ArchiveGap,
     NotArchivedYet,
     RecoveryPlan,
     RecoveryTarget,
@@ -57,7 +58,8 @@ _until = option(
     type=MOMENT,
     help="Replay the binlog archive up to this time, including its time zone (2026-12-18T10:00:00+09:00). "
     "Use latest to replay the whole archive. backup=latest then selects the newest backup before the "
-    "target, or a more complete one that is up to a week older.",
+    "target, or a more complete one that is up to a week older. In a restore, `backup` replays nothing, and a "
+    "successor from backup=latest defaults to latest.",
 )
 _until_gtid = option(
     "--until-gtid", type=GTIDS, help="Replay the binlog archive, and stop just after this transaction."
@@ -70,6 +72,8 @@ _skip_gtid = option(
 )
 
 _REPLACED = ("backup", "from-cluster", "until")
+NO_REPLAY = "backup"
+"""The value of `until` with which a restore ends at its backup."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -80,6 +84,15 @@ class RecoveryOptions(TargetOptions):
     until_gtid: str | None = option_field(_until_gtid)
     before_gtid: str | None = option_field(_before_gtid)
     skip_gtid: str | None = option_field(_skip_gtid)
+
+    @property
+    def has_target(self) -> bool:
+        return bool(self.until or self.until_gtid or self.before_gtid or self.skip_gtid)
+
+    @property
+    def has_past_target(self) -> bool:
+        is_past_time = (self.until or "latest").lower() not in ("latest", NO_REPLAY)
+        return bool(is_past_time or self.until_gtid or self.before_gtid)
 
 
 def parse_target(
@@ -150,7 +163,7 @@ def find_plan(
             given = {**(parameters or {}), "cluster": into, "backup": backup, "from-cluster": origin}
             error.advise(lambda reason, **changes: submit("restore", reason, Risk.DATA_LOSS, **given | changes))
         raise
-    except (DamagedArchive, NotArchivedYet, NothingToReplay) as error:
+    except (ArchiveGap, DamagedArchive, NotArchivedYet, NothingToReplay) as error:
         # An earlier target is a substitute only for a restore that asked for as much as possible.
         wants_everything = target.is_latest and not target.skip
         if not (into and wants_everything):

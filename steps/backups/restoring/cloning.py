@@ -19,7 +19,6 @@ from steps.cluster.model.spec import gitops
 from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.cluster.model.unconfigured import unconfigured_servers
 from steps.cluster.operations.creation.cloned_servers import ClonedServers
-from steps.cluster.operations.creation.old_volumes import MOST_SERVERS, leftover_claims
 from steps.cluster.operations.join_guard import guarding_joins
 from steps.cluster.operations.new_servers import configure_server, growth_patch
 from steps.cluster.state.topology import server_addresses
@@ -52,17 +51,6 @@ def is_worth_cloning(plan: RestorePlan, replayed: int = 0) -> bool:
     """
     transactions = replayed + len(plan.tables) + len(plan.chunks)
     return transactions >= MIN_TRANSACTIONS or plan.data_bytes >= MIN_BYTES
-
-
-def can_start_alone(kube: Kube, cluster: str) -> bool:
-    """Return whether a cluster can be deployed with a single server.
-
-    An existing cluster must have exactly one server. A new cluster must have no volumes left over from an earlier one,
-    because deploy-cluster has to inspect all such volumes together.
-    """
-    if existing := kube.find_cluster(cluster):
-        return existing.server_count == 1
-    return not leftover_claims(kube, cluster, MOST_SERVERS)
 
 
 class LoneServer:

@@ -72,7 +72,7 @@ class RestoreOutputs:
         is_global=True,
     )
     verdict: str = parameter(
-        "Result of the restore: complete, or incomplete if the server refused some objects.", is_global=True
+        "Result of the restore: complete, or incomplete if missing-objects names anything.", is_global=True
     )
     missing_objects: str = parameter("Objects that are missing or incomplete, separated by commas.", is_global=True)
     members_online: int = parameter("Number of members that are ONLINE.", is_global=True, default=1)
@@ -82,7 +82,7 @@ class RestoreOutputs:
     next_gtid: str = parameter("The first archived transaction after the target.", is_global=True, default="")
     next_committed: str = parameter("Commit time of the transaction in next-gtid.", is_global=True, default="")
     disabled_events: str = parameter(
-        "Events that were disabled on request or because they changed after the backup. Enable them with ALTER EVENT.",
+        "Events that do not run, in a copy or because their status is unknown. The output next enables them.",
         is_global=True,
         default="",
     )
@@ -105,7 +105,9 @@ class RestoreOutputs:
         "What the run would do, in a dry run or before an approval, or what was abandoned.", is_global=True, default=""
     )
     accounts_created: str = parameter(
-        "Accounts that the restore created, with the passwords of the backup.", is_global=True, default=""
+        "Accounts that the restore created. With schemas or tables, they are locked definers.",
+        is_global=True,
+        default="",
     )
     accounts_skipped: str = parameter(
         "Accounts of the backup that were not created, because the cluster has other schemas.",
@@ -347,11 +349,7 @@ def _begin(
             existing = read_existing_objects(connection)
     new = plan.whole and not existing.schemas - set(NEVER_RESTORED)
     restore_id = uuid.uuid4().hex
-    accounts = objects.missing_accounts(connection, plan)
-    if accounts and (unrelated := objects.unrelated_schemas(existing, plan)):
-        # Skip the backup's accounts, because their old credentials could give access to this cluster's other schemas.
-        log("accounts-skipped", accounts=accounts, because="the cluster has other schemas", schemas=unrelated)
-        accounts = []
+    accounts = objects.accounts_to_create(connection, existing, plan)
     staged = options.replace and not options.must_be_empty and bool(plan.schemas)
     moves = displaced_tables.plan_moves(
         connection, plan.scope, existing, restore_id, keep_children=keep_children, coverage=plan.coverage

@@ -116,6 +116,8 @@ def run_restore_step(order: VerificationRequest, namespace: str) -> int:
     """Run the `restore` step with the options that a user would pass, and return the number of rows."""
     options = [f"--namespace={namespace}", f"--cluster={order.scratch}", f"--backup={order.backup}"]
     options += [f"--parallel={order.parallel}", f"--accept={accepted()}"]
+    # The events keep their status for the comparison. A scratch cluster's scheduler is off.
+    options += ["--role=copy", "--keep-events-disabled=false"]
     options += [f"--{name}={value}" for name, value in order.location.parameters.items()]
     if order.keyless:
         # Add an invisible primary key to tables that have no key, or Group Replication would reject their rows.

@@ -18,25 +18,23 @@ from steps.backups.catalog.model import Backup
 from steps.backups.catalog.verifications import FAIL
 from steps.backups.encryption import Keyring, check_plain_allowed
 from steps.backups.restoring import stored_request
-from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import template_of
 from steps.clients.mysql.gtid import GtidSet, with_uuids
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BINLOGS_LABEL, CREATED_BY_ANNOTATION
-from steps.cluster.model.operator.data_volumes import is_claim_of
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import CREATE, DEMOTE, Phase, Role, role_of
-from steps.cluster.operations.creation.old_volumes import earlier_claims
+from steps.cluster.operations.creation.old_volumes import refuse_old_volumes
 from steps.cluster.operations.standby_fence import open_primary
 from steps.cluster.state.restores.recovery import read_recovery
 from steps.cluster.state.restores.state import read_restores
-from steps.core.advice import Risk, manual
+from steps.core.advice import Risk
 from steps.core.errors import BadParameters, Refused
 from steps.core.parameters.spelling import duration_seconds
 from steps.core.submission import submit
-from steps.core.text import join_names, sentence
+from steps.core.text import join_names
 from steps.orchestration.standby.local_writes import LocalWrites
 from steps.orchestration.standby.records import Kind, Record, new_standby_id, read_records
 from steps.orchestration.standby.source import Source
@@ -106,7 +104,7 @@ class _Search:
         if self._options.skip_gtid:
             raise BadParameters("skip-gtid applies only to an existing standby. Omit it.")
         if cluster is None:
-            self._refuse_old_volumes()
+            refuse_old_volumes(self._kube, self._options.cluster)
             return self._from_backup(self._options.backup)
         if not self._is_unfinished(cluster):
             return Start(self._way_back(cluster))
@@ -114,18 +112,6 @@ class _Search:
             return self._from_backup(request[stored_request.CHOSEN])
         restored = self._restored_backup()
         return Start(self._from_backup(restored).role, restored=restored)
-
-    def _refuse_old_volumes(self) -> None:
-        name = self._options.cluster
-        if found := earlier_claims(self._kube, name, None):
-            claims = list(map(name_of, found))
-            if not all(is_claim_of(claim, name) for claim in found):
-                reason = f"{name} would use volumes that may be another workload's (PVC {', '.join(claims)})"
-                raise Refused.because([f"{reason}. Choose another name"])
-            seen = f"{name} would start with the data of a deleted cluster (PVC {', '.join(claims)})"
-            action = "Choose another name. Or, if you do not need that data, run this and repeat the run:"
-            command = f"kubectl delete pvc {' '.join(claims)} -n {self._kube.namespace}"
-            raise Refused.because([seen], advice=[manual(f"{action}\n{command}", sentence(seen), Risk.DATA_LOSS)])
 
     def _changed(self, role: Role) -> Role:
         if role.history not in {each.history.name for each in self._archives}:

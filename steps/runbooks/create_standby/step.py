@@ -46,7 +46,7 @@ BACKLOG_SECONDS = 30
 @dataclass(frozen=True, kw_only=True)
 class PlanOptions(StandbyOptions):
     dry_run: bool = option_field(dry_run_option)
-    servers: int = option_field(spec_options.servers)
+    servers: int | None = option_field(spec_options.servers)
     mycnf: str | None = option_field(type=SETTINGS, default=None, help="Server settings of a new cluster.")
     storage: str | None = option_field(spec_options.storage)
     cpu: str | None = option_field(spec_options.cpu)

@@ -10,10 +10,7 @@ from typing import Any
 
 from steps.backups.binlogs.archive.documents import FOLDER
 from steps.backups.catalog.listing import read_catalog
-from steps.backups.dump_format.layout import backup_prefix
-from steps.backups.dump_format.manifest import MANIFEST, Manifest
-from steps.backups.dump_format.source import S3Source, read_all
-from steps.backups.like import sized_like
+from steps.backups.like import read_manifest, sized_like
 from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.s3.bucket import Bucket
@@ -134,7 +131,7 @@ def _read_record(namespace: str, cluster: str, claims: Sequence[Object]) -> _Rec
         labels = {BINLOGS_LABEL: "on"} if bucket.folders(f"{FOLDER}/{namespace}/{cluster}/") else {}
         if backup is None:
             return _Record(note=f"There is no backup of the volumes of {cluster}", labels=labels)
-        manifest = Manifest.parse(read_all(S3Source(bucket, backup_prefix(backup.name)), MANIFEST), physical=True)
+        manifest = read_manifest(bucket, backup.name)
     source = SourceSpec.parse(manifest.cluster_spec, backup.name) if manifest.cluster_spec else None
     if source:
         labels |= source.labels or {ENVIRONMENT: source.environment, DRILLS: source.drills}

@@ -58,7 +58,8 @@ def clone_backup(options: NewClusterOptions) -> None:
         opened = open_backup(bucket, backup)
 
         def build() -> tuple[Cluster, Object]:
-            wanted, source = NewCluster(kube, bucket, cluster, options.requested, options.like).plan(opened)
+            new = NewCluster(kube, bucket, cluster, options.requested, options.like, role=options.restore_role)
+            wanted, source = new.plan(opened)
             resource = checked_copy(kube, cluster, source, wanted, 1) if source else plan_cluster(kube, cluster, wanted)
             if source and source.name == cluster:
                 # Do not share the keyring, because a source cluster of the same name may run in another namespace.
@@ -119,6 +120,7 @@ def finish_clone(
                 workflow=workflow,
                 accept_missing=accept_missing,
                 keep_events_disabled=keep_events_disabled,
+                restores_event_statuses=True,
                 live_settings=live_settings,
             )
         elif state and state.settings:

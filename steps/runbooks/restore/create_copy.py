@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 
 from steps.backups.key_policy import accept_unencrypted
-from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy, read_source, sized_like
+from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy, sized_like, source_for
 from steps.backups.loading.time_zone import defer_time_zone
 from steps.backups.restoring.stored_request import mark_new_cluster
 from steps.clients.mysql.option_file import settings_of
@@ -20,7 +20,6 @@ from steps.cluster.model.spec.innodbcluster import (
 )
 from steps.cluster.model.spec.references import references
 from steps.cluster.model.spec.source import SourceSpec
-from steps.cluster.operations.creation.old_volumes import describe_old_data, leftover_claims
 from steps.core.declare import step
 from steps.core.log import log
 from steps.runbooks.restore import request
@@ -46,7 +45,7 @@ def create_copy(options: NewClusterOptions) -> None:
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=options.backup, from_cluster=None, schemas=None, tables=None
         )
-        source = read_source(kube, options.like, found.source, found.name)
+        source = source_for(kube, options.like, found.source, found.name, cluster=cluster, role=options.restore_role)
     create(kube, cluster, source, sized_like(source, options.requested), options.start_with)
 
 
@@ -58,8 +57,6 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
     """
     resource = checked_copy(kube, cluster, source, wanted, start_with)
     spec = resource["spec"]
-    if leftover := leftover_claims(kube, cluster, start_with):
-        log("warning-given", message=describe_old_data(cluster, leftover))
     # A time zone in the `mycnf` parameter stays, because deploy-cluster compares that parameter with the spec.
     if "time_zone" not in settings_of(my_cnf(wanted.mycnf)):
         defer_time_zone(resource)

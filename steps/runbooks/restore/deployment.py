@@ -8,8 +8,6 @@ from dataclasses import dataclass, replace
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.like import earlier_copy, sized_like
 from steps.backups.loading.settings_plan import new_cluster_settings, settings_to_deploy
-from steps.cluster.model.labels import ENVIRONMENT_LABEL
-from steps.cluster.model.policy.production import is_production
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.build import build_cluster
 from steps.cluster.model.spec.copy import lacking, spec_for
@@ -59,8 +57,6 @@ def plain_cluster(
         )
     lacks = lacking(source, build_cluster(cluster, request, profiles or Profiles()))
     sentences = [f"{cluster} will lack these parts of {source.name}: {', '.join(lacks)}."] if lacks else []
-    if is_production({ENVIRONMENT_LABEL: source.environment}):
-        sentences.append(f"{source.name} is a production cluster, but by default {cluster} is a test cluster.")
     warning = " ".join([*sentences, f"Set like=backup to reproduce {source.name}."]) if sentences else ""
     return Deployment(request, not_copied=[*lacks, *source.omitted], warning=warning)
 
@@ -76,8 +72,8 @@ def new_copy(
     spec, omitted = spec_for(source, cluster)
     overrides = new_cluster_settings(plan, wanted.mycnf, replay=replay, copied=spec.get("mycnf", ""))
     warning = (
-        f"These parts of {source.name} are not copied to {cluster}, because they belong to one cluster or may contain "
-        f"secrets: {', '.join(omitted)}. Add those that you need after the restore."
+        f"These parts of {source.name} are not copied to {cluster}, because they belong to one cluster, would "
+        f"attract its clients or may contain secrets: {', '.join(omitted)}. Add those that you need after the restore."
     )
     return Deployment(replace(sized_like(source, wanted), mycnf=""), overrides, omitted, warning if omitted else "")
 

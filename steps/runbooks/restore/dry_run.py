@@ -10,12 +10,13 @@ from steps.backups.dump_format.manifest import NotADump
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.missing import MOST_NAMES
-from steps.backups.loading.objects import missing_accounts, unrelated_schemas
+from steps.backups.loading.objects import accounts_to_create
 from steps.backups.loading.rows import Target
 from steps.backups.loading.settings import prepare_cluster
 from steps.backups.loading.strict_mode import require_strict_tables
 from steps.backups.recovery.plain_data import plain_data_warnings
 from steps.backups.recovery.run import check_recovery
+from steps.backups.restore_role import RestoreRole
 from steps.backups.restoring.load import check_empty, check_server, check_tables, find_begun
 from steps.backups.swap.catalog import TRIGGER, read_catalog
 from steps.backups.swap.displaced_tables import is_replaced, plan_moves, stored_programs
@@ -89,9 +90,19 @@ def plan_restore(choice: BackupChoice[Any], target: Target | None) -> Plan[None]
         warnings=[*plain_data_warnings(name, recovery, is_encrypted=is_encrypted), *warnings],
         scope=scope,
         may_grow="the number of replayed transactions" if recovery else data.may_grow,
-        details=_estimate(choice, name) if choice.is_read_only else [],
+        details=[*_consequences(choice), *_estimate(choice, name)] if choice.is_read_only else [],
         risk=data.risk,
     )
+
+
+def _consequences(choice: BackupChoice[Any]) -> list[str]:
+    """Return the lines that say what follows from the cluster's role, and what the binlog archive has in addition."""
+    lines = []
+    if choice.lineage.role is RestoreRole.SUCCESSOR:
+        lines.append(f"{choice.cluster} will be the successor of its source, with its safeguards and schedules.")
+    if unreplayed := choice.describe_unreplayed():
+        lines.append(unreplayed)
+    return lines
 
 
 def _estimate(choice: BackupChoice[Any], name: str) -> list[str]:
@@ -149,8 +160,7 @@ def plan_load(
             plan_moves(connection, plan.scope, present, state.id, coverage=plan.coverage)
             Swap(connection, state, plan, read_triggers(plan)).check_names(connection)
         replaced, kept = _live_objects(connection, plan)
-        has_others = unrelated_schemas(present, plan)
-        accounts = {("account", name) for name in missing_accounts(connection, plan) if not has_others}
+        accounts = {("account", name) for name in accounts_to_create(connection, present, plan)}
     # An interrupted swap can leave staged tables in the live schemas.
     replaced = {(kind, name) for kind, name in replaced if f".`tiphys_{state.id[:8]}_" not in name}
     scope += [f"{'replace' if item in wanted else 'remove'} {' '.join(item)}" for item in replaced]

@@ -8,17 +8,21 @@ from dataclasses import dataclass, replace
 import click
 
 from steps.backups.catalog.foreign_dumps import is_foreign
+from steps.backups.catalog.listing import read_catalog
 from steps.backups.catalog.missing_files import from_first_intact
+from steps.backups.catalog.origin import cluster_of
 from steps.backups.dump_format.manifest import PHYSICAL
 from steps.backups.dump_format.metadata import RestorePlan
-from steps.backups.like import read_source, report_unapplied
+from steps.backups.like import report_unapplied, source_for
 from steps.backups.loading.extensions import has_extensions
 from steps.backups.loading.settings_plan import new_cluster_settings
 from steps.backups.loading.strict_mode import may_have_lenient_table
 from steps.backups.physical.seeding.choice import NewCluster, open_backup, unfinished_backup
 from steps.backups.recovery.conflicts import foresee
+from steps.backups.recovery.partial_backups import without_one_offs
 from steps.backups.recovery.run import begun_backup
-from steps.backups.restoring.cloning import MIN_TRANSACTIONS, can_start_alone, is_worth_cloning
+from steps.backups.restore_role import AUTO
+from steps.backups.restoring.cloning import MIN_TRANSACTIONS, is_worth_cloning
 from steps.backups.restoring.load import check_empty, check_tables, is_older
 from steps.backups.restoring.stored_request import CHOSEN, Parameters, encode
 from steps.backups.restoring.stranded_servers import wait_for_servers
@@ -31,7 +35,6 @@ from steps.cluster.model.spec.copy import lacking, spec_for
 from steps.cluster.model.spec.creation import preview_cluster
 from steps.cluster.model.spec.innodbcluster import (
     DEFAULT_REQUEST,
-    SETTINGS,
     VERSION,
     ClusterRequest,
     release_of,
@@ -39,9 +42,12 @@ from steps.cluster.model.spec.innodbcluster import (
 )
 from steps.cluster.model.spec.profiles import read_profiles
 from steps.cluster.model.spec.source import SourceSpec
+from steps.cluster.operations.creation.old_volumes import refuse_old_volumes
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import log
+from steps.core.submission import submit
+from steps.core.text import join_names
 from steps.runbooks.restore import request
 from steps.runbooks.restore.choice import BackupChoice, require_approved
 from steps.runbooks.restore.deployment import new_copy, plain_cluster, resumed_copy
@@ -49,6 +55,8 @@ from steps.runbooks.restore.dry_run import plan_restore
 from steps.runbooks.restore.options import BackupSelection
 from steps.runbooks.restore.request import reserve_backup
 from steps.runbooks.restore.space import storage_warning
+
+_MOST_SUGGESTIONS = 3
 
 
 @dataclass(frozen=True)
@@ -69,6 +77,10 @@ class FindBackupOutputs:
         is_global=True,
         default="",
     )
+    final_servers: int = parameter("Server count at the end of the restore.", default=DEFAULT_REQUEST.servers)
+    role: str = parameter("The role of the new cluster, for the later steps.", default=AUTO)
+    like: str = parameter("The value of like for the later steps, which a successor has by default.", default="")
+    until: str = parameter("The value of until for the restore step, which a successor has by default.", default="")
     kind: str = parameter("Kind of the backup: dump or physical.", default="dump")
     goes_on: bool = parameter("Whether the cluster is to be deployed. It is false in a dry run.", default=True)
     request: str = parameter("The encoded parameters of the restore, for the new cluster's annotation.", default="")
@@ -83,7 +95,7 @@ class FindBackupOptions(BackupSelection):
         default=None,
         help="MySQL version. If empty, the version of the server that was backed up is used.",
     )
-    servers: int = option_field(spec_options.servers)
+    servers: int | None = option_field(spec_options.servers)
     clone: str = option_field(
         type=click.Choice(["auto", "always", "never"]),
         default="auto",
@@ -91,15 +103,7 @@ class FindBackupOptions(BackupSelection):
         "of rows or with very wide tables, or for a long replay. Otherwise, all servers receive the backup at the "
         "same time.",
     )
-    mycnf: str | None = option_field(
-        type=SETTINGS,
-        default=None,
-        help="Server settings of a new cluster, as name=value pairs separated by semicolons. They are added to the "
-        "backup's settings.",
-    )
-    routers: int = option_field(
-        type=click.IntRange(0, 9), default=2, help="Number of MySQL Routers, which clients connect to."
-    )
+    routers: int | None = option_field(spec_options.routers)
     storage: str | None = option_field(spec_options.storage)
     cpu: str | None = option_field(spec_options.cpu)
     memory: str | None = option_field(spec_options.memory)
@@ -112,17 +116,22 @@ def find_backup(options: FindBackupOptions) -> FindBackupOutputs:
     """Find the backup and check that it can be restored. No data is changed.
 
     The run stops before a cluster is created if the backup is missing, incomplete, encrypted with a different key or
-    incompatible with Group Replication. It also stops if the cluster exists and is not empty, because deploying it
-    again could add servers and Routers. Conflicts with skipped transactions or excluded tables stop the run unless they
-    are accepted.
+    incompatible with Group Replication. It also stops if old volumes have the cluster's name, or if the cluster exists
+    and is not empty, because deploying it again could add servers and Routers. Conflicts with skipped transactions or
+    excluded tables stop the run unless they are accepted.
     """
     choice = BackupChoice(options, create=True)
+    options = choice.options
     parameters = options.stored(servers=options.servers, create=True)
     dump_only = {"schemas": options.schemas, "tables": options.tables, "invisible-key": options.invisible_key}
     needs_dump = [f"{name} applies only to a dump" for name, value in dump_only.items() if value]
     wanted = spec_options.request_of(options)
-    new = NewCluster(choice.kube, choice.bucket, options.cluster, wanted, options.like, needs_dump)
+    new = NewCluster(choice.kube, choice.bucket, options.cluster, wanted, options.like, needs_dump, choice.lineage.role)
     with closing(choice.bucket):
+        if choice.resource is None:
+            _refuse_old_volumes(choice)
+        if options.backup == "latest" and not options.from_cluster:
+            _require_own_backups(choice, parameters)
         is_physical = _choose(choice, new, parameters)
         if not choice.is_read_only:
             require_approved(lambda: plan_restore(choice, None))
@@ -136,8 +145,42 @@ def find_backup(options: FindBackupOptions) -> FindBackupOutputs:
         else:
             outputs = _dump_outputs(choice, replace(wanted, version=""), replayed)
         plan = choice.show(plan_restore(choice, None)) if choice.asks else ""
-    encoded = encode({**parameters, CHOSEN: outputs.found})
-    return replace(outputs, goes_on=not choice.is_read_only, request=encoded, plan=plan)
+    return replace(
+        outputs,
+        role=options.role,
+        like=options.like or "",
+        until=options.until or "",
+        goes_on=not choice.is_read_only,
+        request=encode({**parameters, "servers": str(outputs.final_servers), CHOSEN: outputs.found}),
+        plan=plan,
+    )
+
+
+def _refuse_old_volumes(choice: BackupChoice[FindBackupOptions]) -> None:
+    name = choice.cluster
+    is_source = name == (cluster_of(choice.backup) or choice.options.origin)
+    reason = f"The volumes of {name} may have newer data than any backup. This shows how to start it on them."
+    cures = [submit("check-cluster", reason, cluster=name)] if is_source else []
+    refuse_old_volumes(choice.kube, name, *cures)
+
+
+def _require_own_backups(choice: BackupChoice[FindBackupOptions], parameters: Parameters) -> None:
+    """Ask for from-cluster if the new cluster's name has no backups, but other clusters have some."""
+    catalog = read_catalog(choice.bucket, leftovers=False)
+    sources = list(
+        dict.fromkeys(each.cluster for each in catalog.backups if each.namespace == choice.location.namespace)
+    )
+    if not sources or choice.cluster in sources or catalog.unreadable:
+        return
+    values = {**choice.new_cluster_arguments(), **parameters, "cluster": choice.cluster, "role": None}
+    raise BadParameters(
+        f"backup=latest refers to {choice.cluster}, which has no backup. Set from-cluster to the cluster that was "
+        f"backed up: {join_names(sources)}.",
+        advice=[
+            submit("restore", f"This restores the newest backup of {source}.", **values | {"from-cluster": source})
+            for source in sources[:_MOST_SUGGESTIONS]
+        ],
+    )
 
 
 def _choose(choice: BackupChoice[FindBackupOptions], new: NewCluster, parameters: Parameters) -> bool:
@@ -153,7 +196,7 @@ def _choose(choice: BackupChoice[FindBackupOptions], new: NewCluster, parameters
     choice.plan_recovery(physical, parameters)
     if physical and not choice.recovery:
         if choice.backup == "latest":
-            candidates = from_first_intact(choice.bucket, candidates)
+            candidates = from_first_intact(choice.bucket, without_one_offs(choice.bucket, candidates))
         if candidates and candidates[0].physical:
             choice.backup = candidates[0].name
     return choice.backup in physical
@@ -174,7 +217,7 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
     elif choice.resource is not None:
         deployment = resumed_copy(choice.resource, wanted)
     else:
-        source = read_source(kube, options.like, found.source, found.name)
+        source = source_for(kube, options.like, found.source, found.name, cluster=cluster, role=choice.lineage.role)
         deployment = new_copy(plan, cluster, wanted, source, replay=bool(recovery))
     if choice.resource is not None:
         _check_cluster_is_empty(choice)
@@ -186,7 +229,8 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
         resource = preview_cluster(kube, cluster, replace(deployment.request, mycnf=given), source)
         # This call raises Refused if a profile's settings conflict with the backup.
         new_cluster_settings(plan, "", replay=bool(recovery), copied=resource.mycnf)
-        unapplied = report_unapplied(cluster, plan.settings, given, resource.mycnf)
+        if not options.like:
+            unapplied = report_unapplied(cluster, plan.settings, given, resource.mycnf)
         if warning := storage_warning(plan, resource):
             log("warning-given", message=warning)
     log(
@@ -202,10 +246,12 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
         cloning = is_worth_cloning(plan, replayed) or has_extensions(plan) or may_have_lenient_table(plan)
     if deployment.warning:
         log("warning-given", message=deployment.warning)
+    can_start_alone = choice.resource is None or choice.resource.server_count == 1
     return FindBackupOutputs(
         found=found.name,
         version=version,
-        servers=1 if cloning and can_start_alone(kube, cluster) else deployment.request.servers,
+        servers=1 if cloning and can_start_alone else deployment.request.servers,
+        final_servers=deployment.request.servers,
         mycnf=deployment.request.mycnf,
         routers=deployment.request.routers,
         storage=_volume_size(deployment.request, resource),
@@ -242,13 +288,14 @@ def _physical_outputs(new: NewCluster, name: str, *, alone: bool, recovery: bool
     if lacks:
         advice = "Add those that you need after the restore" if source else "Set like=backup to copy the source's spec"
         log("warning-given", message=f"{cluster} will lack these parts of its source: {', '.join(lacks)}. {advice}.")
-    if not existing:
+    if not (existing or source):
         lacks += report_unapplied(cluster, backup.manifest.settings, wanted.mycnf, resource.mycnf)
     log("backup-found", backup=name, place=backup.source.place, server_version=backup.manifest.server_version)
     return FindBackupOutputs(
         found=name,
         version="",
         servers=servers,
+        final_servers=wanted.servers,
         routers=wanted.routers,
         storage=_volume_size(wanted, resource),
         not_copied=", ".join(lacks),

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.loading.rows import Target
+from steps.backups.restore_role import AUTO, RestoreRole, given_role
 from steps.backups.restoring.load import RestoreOutputs
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.health.application_logins import judge_logins
@@ -14,6 +15,7 @@ from steps.cluster.health.finding import advice_of
 from steps.cluster.model.application_account import PRIVILEGES
 from steps.cluster.model.client import Kube
 from steps.cluster.state.application_login import ApplicationLogin, read_logins
+from steps.cluster.state.events import event_names, read_events
 from steps.cluster.state.function_calls import missing_call_warnings
 from steps.cluster.state.operator.accounts import is_internal, names_in_secrets, sql_command
 from steps.cluster.state.restores.scope import read_existing_objects
@@ -58,6 +60,7 @@ def conclude(
         rejected_secrets=",".join(locked_out),
     )
     offer(*advice_of(name, findings), *new_secrets)
+    offer(*_event_advice(kube, name, primary, outputs))
     offer(*_skipped_advice(outputs), *_drop_advice(kube, name, primary, outputs))
     return outputs
 
@@ -102,8 +105,24 @@ def _skipped_advice(outputs: RestoreOutputs) -> list[Advice]:
     return [manual("Create the ones that you need. Their definitions are in the backup's file @.users.sql.", reason)]
 
 
+def _pods_at(kube: Kube, cluster: str, primary: Target) -> list[str]:
+    return [pod for pod, address in server_addresses(kube.servers(cluster)).items() if address == primary.host]
+
+
+def _event_advice(kube: Kube, cluster: str, primary: Target, outputs: RestoreOutputs) -> list[Advice]:
+    if not outputs.disabled_events or given_role(AUTO) is RestoreRole.STANDBY:
+        return []
+    with primary.session() as connection:
+        events = [event for event in read_events(connection) if f",{event}," in f",{outputs.disabled_events},"]
+    if not (events and (pods := _pods_at(kube, cluster, primary))):
+        return []
+    command = sql_command(kube.namespace, pods[0], "; ".join(event.statement("ENABLE") for event in events))
+    reason = f"These events do not run in {cluster}: {event_names(events)}. They may change or delete restored rows."
+    return [manual(f"To let them run, enable them on the primary:\n{command}", reason, Risk.DATA_LOSS)]
+
+
 def _drop_advice(kube: Kube, cluster: str, primary: Target, outputs: RestoreOutputs) -> list[Advice]:
-    pods = [pod for pod, address in server_addresses(kube.servers(cluster)).items() if address == primary.host]
+    pods = _pods_at(kube, cluster, primary)
     with primary.session() as connection:
         # A name can contain a comma, so the output cannot be split.
         own = sorted(name for name in read_existing_objects(connection).schemas if f",{name}," in f",{outputs.aside},")

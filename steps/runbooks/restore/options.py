@@ -10,17 +10,18 @@ from steps.backups.key_policy import accept_option
 from steps.backups.like import like as like_option
 from steps.backups.mirror.location import LocationOptions
 from steps.backups.recovery.target import RecoveryOptions
+from steps.backups.restore_role import AUTO, RestoreRole, given_role, role_option
 from steps.backups.restoring.stored_request import parameters_of
 from steps.cluster.model import options as shared
 from steps.cluster.model.spec import options as spec_options
-from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, KEEP, SETTINGS, VERSION, ClusterRequest
+from steps.cluster.model.spec.innodbcluster import KEEP, SETTINGS, VERSION, ClusterRequest
 from steps.core.declare import TargetOptions, option_field
+from steps.core.parameters import as_text
 from steps.runbooks.restore import request
 
 _STORED = (
     *("backup", "from_cluster", "schemas", "tables", "until", "until_gtid", "before_gtid", "skip_gtid"),
-    *("invisible_key", "accept_missing", "like", "keep_events_disabled", "from_bucket", "from_namespace"),
-    "accept",
+    *("invisible_key", "accept_missing", "like", "from_bucket", "from_namespace", "accept"),
 )
 
 
@@ -35,7 +36,14 @@ class BackupSelection(LocationOptions, RecoveryOptions):
     invisible_key: bool = option_field(request.invisible_key)
     accept_missing: bool = option_field(request.accept_missing)
     accept: str | None = option_field(accept_option)
-    keep_events_disabled: bool = option_field(request.keep_events_disabled)
+    keep_events_disabled: bool | None = option_field(request.keep_events_disabled)
+    role: str = option_field(role_option)
+    mycnf: str | None = option_field(
+        type=SETTINGS,
+        default=None,
+        help="Server settings of a new cluster, as name=value pairs separated by semicolons. They override the "
+        "backup's settings.",
+    )
     like: str | None = option_field(like_option)
     abandon: bool = option_field(request.abandon)
     dry_run: bool = option_field(shared.dry_run)
@@ -47,7 +55,12 @@ class BackupSelection(LocationOptions, RecoveryOptions):
 
     def stored(self, **others: object) -> dict[str, str]:
         """Return the parameters that are stored with the restore, so that it can be repeated."""
-        return parameters_of(**{name: getattr(self, name) for name in _STORED}, **others)
+        values = {name: getattr(self, name) for name in _STORED}
+        if self.keep_events_disabled is not None:
+            values["keep_events_disabled"] = as_text(self.keep_events_disabled)
+        if self.role != AUTO:
+            values["role"] = self.role
+        return parameters_of(**values, **others)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -57,15 +70,12 @@ class NewClusterOptions(LocationOptions, TargetOptions):
     backup: str = option_field(request.backup)
     accept: str | None = option_field(accept_option)
     like: str | None = option_field(like_option)
-    servers: int = option_field(
-        type=click.IntRange(1, 9), default=DEFAULT_REQUEST.servers, help="Final number of servers."
-    )
+    role: str = option_field(role_option)
+    servers: int | None = option_field(spec_options.servers)
     start_with: int = option_field(
         type=click.IntRange(1, 9), default=1, help="Number of servers while the backup is loaded or cloned."
     )
-    routers: int = option_field(
-        type=click.IntRange(0, 9), default=DEFAULT_REQUEST.routers, help="Number of MySQL Routers."
-    )
+    routers: int | None = option_field(spec_options.routers)
     storage: str | None = option_field(spec_options.storage)
     version: str | None = option_field(
         type=VERSION,
@@ -78,7 +88,7 @@ class NewClusterOptions(LocationOptions, TargetOptions):
     environment: str = option_field(
         type=click.Choice(["test", "production", KEEP]),
         default=KEEP,
-        help="Purpose of the cluster. With keep and `like`, the value is copied from the source cluster.",
+        help="Purpose of the cluster. With keep and `like`, it is the source's, but a copy is not production.",
     )
     drills: str = option_field(
         type=click.Choice(["allowed", "forbidden", KEEP]),
@@ -89,6 +99,10 @@ class NewClusterOptions(LocationOptions, TargetOptions):
     memory: str | None = option_field(spec_options.memory)
     storage_class: str | None = option_field(spec_options.storage_class)
     profile: str | None = option_field(spec_options.profile)
+
+    @property
+    def restore_role(self) -> RestoreRole:
+        return given_role(self.role) or RestoreRole.COPY
 
     @property
     def requested(self) -> ClusterRequest:

@@ -11,12 +11,13 @@ import click
 from steps.backups.catalog.foreign_dumps import BACKUP, find_foreign, is_foreign
 from steps.backups.catalog.leases import FOLDER, read_lease
 from steps.backups.catalog.listing import find_backup, parse_backup, read_catalog, read_head
+from steps.backups.catalog.missing_files import from_first_intact
 from steps.backups.catalog.origin import cluster_of
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.rows import Target
-from steps.backups.recovery.partial_backups import best_of_latest, log_choice
+from steps.backups.recovery.partial_backups import best_of_latest, log_choice, without_one_offs
 from steps.backups.restoring.stored_request import ANNOTATION, CHOSEN, Parameters, decode
 from steps.backups.restoring.unfinished import UnfinishedRestore, continued_backup, read_unfinished
 from steps.clients.kube.pods import name_of
@@ -31,6 +32,7 @@ from steps.cluster.state.topology import read_topology
 from steps.core.declare import option
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters, StepError
+from steps.core.log import log
 from steps.core.parameters import CLUSTER_NAME
 
 SCHEMA_NAMES = SCHEMA_LIST
@@ -54,7 +56,7 @@ schemas = option(
     type=SCHEMA_NAMES,
     default=None,
     help="Schemas to restore, separated by commas. If both schemas and tables are empty, everything is restored, "
-    "including accounts and grants.",
+    "including accounts and grants. Otherwise, only the definers of the restored objects are, as locked accounts.",
 )
 tables = option(
     "--tables",
@@ -78,8 +80,9 @@ accept_missing = option(
 keep_events_disabled = option(
     "--keep-events-disabled",
     type=click.BOOL,
-    default=False,
-    help="Restore scheduled events in the disabled state, so that none of them deletes or changes the restored rows.",
+    default=None,
+    help="Restore scheduled events in the disabled state, so that none of them deletes or changes the restored rows. "
+    "If empty, they are disabled in a copy, and run in a successor or in the cluster that was backed up.",
 )
 abandon = option(
     "--abandon",
@@ -181,7 +184,10 @@ def resolve(
     found = parse_backup(folder, read_head(bucket, folder))
     siblings = [item for item in catalog.of(found.cluster, found.namespace) if not item.physical]
     if backup == "latest":
-        found = best_of_latest(bucket, [found, *siblings])
+        usual = without_one_offs(bucket, from_first_intact(bucket, catalog.latest(found.cluster, found.namespace)))
+        if usual[0].name != found.name:
+            log("backup-passed-over", backup=found.name, why=f"it is a one-off backup with {found.selection}")
+        found = best_of_latest(bucket, [from_first_intact(bucket, usual)[0], *siblings])
     log_choice(found, siblings)
     source = S3Source(bucket, backup_prefix(found.name))
     return RestoreRequest(source, found.name, ours, _split_names(schemas), chosen, found.selection)

@@ -21,16 +21,18 @@ from steps.backups.catalog.foreign_dumps import BACKUP
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.dump_format.manifest import NotADump
-from steps.backups.like import planned_servers
+from steps.backups.like import read_manifest
 from steps.backups.loading.appliers import ApplierFailed
 from steps.backups.loading.grants import share_partial_revokes
+from steps.backups.loading.persisted import Settings, apply_settings, inherited_settings
 from steps.backups.loading.rows import Target
-from steps.backups.loading.time_zone import apply_time_zone, deferred_time_zone
+from steps.backups.loading.time_zone import deferred_time_zone
 from steps.backups.loading.unlogged import IsAlone, never_alone
 from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, unfinished_backup
 from steps.backups.recovery.run import begun_backup, recover
 from steps.backups.recovery.source_cluster import find_source
 from steps.backups.recovery.uncertain_accounts import LiveValue
+from steps.backups.restore_role import RestoreRole
 from steps.backups.restoring.cloning import LoneServer, grow
 from steps.backups.restoring.load import RestoreOutputs, restore_from
 from steps.backups.restoring.primary import find_primary, on_primary
@@ -43,7 +45,6 @@ from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.cluster.model.move_record import require_no_move
-from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST
 from steps.cluster.operations.join_guard_event import update_guard_events
 from steps.cluster.state.primary import primary_session
 from steps.core.advice import note_risk
@@ -51,6 +52,7 @@ from steps.core.declare import option_field, step
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary
 from steps.core.log import log
+from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
 from steps.orchestration.frame.change import Plan
 from steps.runbooks.restore import request
@@ -60,6 +62,15 @@ from steps.runbooks.restore.clone_backup import finish_clone
 from steps.runbooks.restore.dry_run import plan_restore
 from steps.runbooks.restore.next_steps import conclude
 from steps.runbooks.restore.options import BackupSelection
+from steps.runbooks.restore.result import (
+    RestoreResult,
+    absent_definers,
+    absent_views,
+    summarize,
+    with_differences,
+    with_summary,
+)
+from steps.runbooks.restore.safeguards import inherit_safeguards
 from steps.runbooks.restore.space import check_space
 
 RESTRICTIVE = {"partial_revokes": "ON", "automatic_sp_privileges": "OFF"}
@@ -108,12 +119,21 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         if options.like and not options.create:
             raise BadParameters(f"like={options.like} applies only to a new cluster. Set create=true, or omit like.")
         super().__init__(options, create=options.create, replace=options.replace, connections=options.parallel + 16)
-        self.parameters = options.stored(
+        self.parameters = self.options.stored(
             replace=self.replace, servers=self.create and options.grow_to, create=self.create
         )
         self.cloned = unfinished_backup(self.resource, self.workflow)
         # Only find-backup's lease ends with the restore. verify-backup, which also calls this step, needs its own.
         self.lease = request.restore_lease if options.chosen else partial(read_lease, required=False)
+
+    def require_cluster(self) -> None:
+        try:
+            self.kube.cluster(self.cluster)
+        except BadParameters as error:
+            # The role is decided anew, because only a new cluster can be a successor.
+            values = {**self.new_cluster_arguments(), **self.parameters, "role": None, "create": True}
+            create = submit("restore", f"This creates {self.cluster} first.", cluster=self.cluster, **values)
+            raise BadParameters(f"To restore into a new cluster, set create=true. {error}", advice=[create]) from error
 
     def primary(self) -> Target:
         return find_primary(self.kube, self.cluster)
@@ -161,26 +181,24 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             return plan_abandon(self.kube, self.cluster, target, self.backup)
         return plan_restore(self, target)
 
-    def preview(self) -> RestoreOutputs:
+    def preview(self) -> RestoreResult:
         """Return the outputs of a dry run, or of a run that asks for approval."""
         online = lookup(self.resource, "status", "cluster", "onlineInstances") or 0
         plan = self.plan()
         note_risk(plan.risk)
-        outputs = replace(_summary(self.backup, self.show(plan)), members_online=int(online))
+        outputs = replace(_without_data(self.backup, self.show(plan)), members_online=int(online))
         if not self.options.abandon:
             with suppress(NotADump):
                 return replace(outputs, backup=self.found.name, left_out=self.found.left_out)
         return outputs
 
-    def abandon(self) -> RestoreOutputs:
+    def abandon(self) -> RestoreResult:
         summary = abandon_restores(self.kube, self.cluster, self.primary(), self.backup, dry_run=False)
-        return _summary(self.backup, summary)
+        return replace(_without_data(self.backup, summary), summary=summary)
 
-    def apply(self) -> RestoreOutputs:
+    def apply(self) -> RestoreResult:
         """Restore the data, and complete a new cluster."""
         servers = self.options.grow_to if self.create else 1
-        if self.options.like and servers == DEFAULT_REQUEST.servers:
-            servers = planned_servers(self.kube.cluster(self.cluster)) or servers
         is_alone = self._alone_check() if servers > 1 else never_alone
         self._check_space()
         if self.cloned and self.resource:
@@ -193,23 +211,67 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             try:
                 outputs = self._complete_cluster(outputs, servers)
             except ApplierFailed as error:
-                error.outputs = replace(outputs, verdict="incomplete")
+                error.outputs = self._result(replace(outputs, verdict="incomplete"))
                 raise
+        return self._finish(outputs)
+
+    @property
+    def _is_scratch(self) -> bool:
+        return self.resource is not None and SCRATCH_LABEL in self.resource.labels
+
+    def _finish(self, outputs: RestoreOutputs) -> RestoreResult:
+        """End the restore of a cluster that has all of its data, and return the result."""
+        if not self._is_scratch:  # A verification makes its own comparison.
+            outputs = self._match_source(outputs)
+        has_replayed = bool(self.recovery)
+        if self.lineage.role is RestoreRole.SUCCESSOR and self.entry:
+            inherit_safeguards(self.kube, self.bucket, self.cluster, self.entry, has_replayed=has_replayed)
         if self.cloned:
             self.kube.annotate(CLUSTERS, self.cluster, {FINISHED_ANNOTATION: self.workflow or "manual"})
         if self.resource and self.resource.annotations.get(ANNOTATION):
             self.kube.annotate(CLUSTERS, self.cluster, {ANNOTATION: None})
-        if self.resource and SCRATCH_LABEL in self.resource.labels:
-            return outputs
+        if self._is_scratch:
+            return with_summary(outputs, "")
         if self.create:
             update_guard_events(self.kube, self.cluster)
-        return conclude(
-            self.kube, self.cluster, self.primary(), outputs, is_new=self.create, has_replayed=bool(self.recovery)
+        outputs = conclude(
+            self.kube, self.cluster, self.primary(), outputs, is_new=self.create, has_replayed=has_replayed
         )
+        return self._result(outputs)
+
+    def _result(self, outputs: RestoreOutputs) -> RestoreResult:
+        return with_summary(outputs, summarize(outputs, self.cluster, self.lineage.role, self.describe_unreplayed()))
+
+    def _match_source(self, outputs: RestoreOutputs) -> RestoreOutputs:
+        """Apply the source's persisted variables, and add to the outputs whatever still differs from the source."""
+        primary = self.primary()
+        settings = self._settings() if self.create else {}
+        differences = [f"setting {name}" for name in apply_settings(primary, settings)] if settings else []
+        with primary.session() as connection:
+            differences += absent_definers(connection, outputs.accounts_skipped)
+            if self.entry and self.entry.omitted and not self.cloned:
+                is_partial = self.options.schemas or self.options.tables
+                differences += absent_views(connection, self.entry, self.found.schemas if is_partial else None)
+        if self.recovery and not self.keeps_events_disabled and outputs.disabled_events:
+            differences += [f"status of event {name}" for name in outputs.disabled_events.split(",")]
+        # create-standby cannot accept differences, and a standby with them is better than none. The log names them.
+        return outputs if self.lineage.role is RestoreRole.STANDBY else with_differences(outputs, differences)
+
+    def _settings(self) -> Settings:
+        """Return the variables that a new cluster gets with SET PERSIST."""
+        zone = deferred_time_zone(self.resource)
+        deferred = {"time_zone": zone} if zone else {}
+        if not (self.options.like and self.entry and self.resource):
+            return deferred
+        manifest = read_manifest(self.bucket, self.entry.name)
+        source_mycnf = str(lookup(manifest.cluster_spec, "spec", "mycnf") or "")
+        inherited = inherited_settings(
+            manifest.settings, source_mycnf=source_mycnf, own_mycnf=self.resource.mycnf, given=self.options.mycnf or ""
+        )
+        return {**deferred, **inherited}
 
     def _check_space(self) -> None:
-        is_scratch = self.resource is not None and SCRATCH_LABEL in self.resource.labels
-        if not (self.cloned or is_scratch):  # A verification has its own advice for a full scratch cluster.
+        if not (self.cloned or self._is_scratch):  # A verification has its own advice for a full scratch cluster.
             for warning in check_space(self, self.primary()):
                 log("warning-given", message=warning)
 
@@ -237,7 +299,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             parallel=options.parallel,
             workflow=self.workflow,
             accept_missing=options.accept_missing,
-            keep_events_disabled=options.keep_events_disabled,
+            keep_events_disabled=self.keeps_events_disabled,
         )
         # Protect a Tiphys backup from pruning with a lease. Other tools' dumps are never pruned and need none.
         with self.lease(self.bucket, found.name, self.workflow) if found.ours else nullcontext():
@@ -249,6 +311,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
     def _load_and_replay(self, plan: RecoveryPlan, is_alone: IsAlone) -> RestoreOutputs:
         work = partial(
             recover,
+            restores_event_statuses=True,
             invisible_key=self.options.invisible_key,
             parallel=self.options.parallel,
             parameters={**self.parameters, CHOSEN: self.backup},
@@ -264,7 +327,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             plan=plan,
             workflow=self.workflow,
             accept_missing=self.options.accept_missing,
-            keep_events_disabled=self.options.keep_events_disabled,
+            keep_events_disabled=self.keeps_events_disabled,
             later_settings=restrictive_settings(self.kube, local) if local else {},
             live_settings=live_settings(self.kube, local) if local else None,
         )
@@ -274,21 +337,19 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         return outputs
 
     def _complete_cluster(self, outputs: RestoreOutputs, servers: int) -> RestoreOutputs:
-        """Add a new cluster's remaining servers, and apply the settings that had to wait for the data."""
+        """Add a new cluster's remaining servers."""
         if outputs.members_online < servers:
             started = time.monotonic()
             online = grow(self.kube, self.cluster, self.primary(), servers)
             applied = round(outputs.seconds_applied + time.monotonic() - started, 3)
             outputs = replace(outputs, members_online=online, seconds_applied=applied)
-        if zone := deferred_time_zone(self.resource):
-            apply_time_zone(self.primary(), zone)
         if servers > 1:
             share_partial_revokes(self.primary())
         return outputs
 
 
 @step("restore", "change")
-def restore(options: RestoreStepOptions) -> RestoreOutputs:
+def restore(options: RestoreStepOptions) -> RestoreResult:
     """Restore a whole backup, or selected schemas and tables, from S3 into a cluster.
 
     Rows are streamed to the primary over several connections and verified during the load. An interrupted restore
@@ -299,6 +360,8 @@ def restore(options: RestoreStepOptions) -> RestoreOutputs:
     run = RestoreRun(options)
     if run.resource:
         require_no_move(run.resource)
+    elif not (options.create or options.abandon):
+        run.require_cluster()
     if not options.abandon:
         run.choose()
     if run.is_read_only:
@@ -316,9 +379,9 @@ def restore(options: RestoreStepOptions) -> RestoreOutputs:
     return outputs
 
 
-def _summary(backup: str, text: str) -> RestoreOutputs:
+def _without_data(backup: str, plan: str) -> RestoreResult:
     """Return the outputs of a run that restores nothing."""
-    return RestoreOutputs(backup, 0, 0.0, 0.0, "", "", "", "", "", "", members_online=0, plan=text)
+    return RestoreResult(backup, 0, 0.0, 0.0, "", "", "", "", "", "", members_online=0, plan=plan)
 
 
 def restrictive_settings(kube: Kube, plan: RecoveryPlan) -> dict[str, str]:

@@ -17,6 +17,7 @@ from tests.help.scenarios.platform_run import Platform
 pytestmark = pytest.mark.soak
 
 CASES = PROJECT / "tests/data" / "awkward-schemas"
+WITH_EVENTS = {"keep_events_disabled": "false"}
 TARGET_LIMITS = CASES / "global-limits.sql"
 SOURCE, COPY, CLONED = "awkward", "awkward-copy", "awkward-cloned"
 LONG_QUERY = "SELECT SLEEP(900) FROM shop.orders WHERE id = 1"
@@ -87,19 +88,21 @@ def assert_restored(platform: Platform, source: dict[str, Any], outputs: dict[st
 def test_a_restored_cluster_equals_its_source(platform: Platform, source: dict[str, Any], backup: str) -> None:
     settings = "max_execution_time=20;default_time_zone=-08:00"
     done = platform.succeeds(
-        "restore", cluster=COPY, backup=backup, create="true", servers=1, routers=0, mycnf=settings
+        "restore", cluster=COPY, backup=backup, create="true", servers=1, routers=0, mycnf=settings, **WITH_EVENTS
     )
     assert_restored(platform, source, done.outputs)
     # Set the limits on the running cluster, because `sql_safe_updates` is not a startup option.
     run_script(login(platform, COPY), TARGET_LIMITS.read_text())
-    done = platform.succeeds("restore", cluster=COPY, backup=backup, replace="true")
+    done = platform.succeeds("restore", cluster=COPY, backup=backup, replace="true", **WITH_EVENTS)
     drops = "".join(f"; DROP SCHEMA {schema}" for schema in done.outputs["aside"].split(","))
     run_script(login(platform, COPY), f"SET foreign_key_checks = OFF{drops}")
     assert_restored(platform, source, done.outputs)
 
 
 def test_a_cloned_member_equals_the_source(platform: Platform, source: dict[str, Any], backup: str) -> None:
-    done = platform.succeeds("restore", cluster=CLONED, backup=backup, create="true", routers=0, clone="always")
+    done = platform.succeeds(
+        "restore", cluster=CLONED, backup=backup, create="true", routers=0, clone="always", **WITH_EVENTS
+    )
     assert done.outputs["members-online"] == "3"
     assert_restored(platform, source, done.outputs, CLONED)
 

@@ -106,7 +106,13 @@ def copy(platform: Platform, snapshot: dict[str, Any]) -> Iterator[str]:
     name = f"payroll-{int(time.time()) % 100_000}"
     try:
         done = platform.succeeds(
-            "restore", cluster=name, backup=snapshot["backup"], create="true", servers=3, routers=0
+            "restore",
+            cluster=name,
+            backup=snapshot["backup"],
+            create="true",
+            servers=3,
+            routers=0,
+            keep_events_disabled="false",
         )
         assert int(done.outputs["rows"]) == snapshot["rows"] and done.outputs["backup"] == snapshot["backup"]
         sums = [run_sql(platform, name, SUMS, address=member.address) for member in topology(platform, name).members]

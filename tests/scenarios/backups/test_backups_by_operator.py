@@ -67,7 +67,7 @@ def test_operator_backup_can_be_restored_by_the_runbook_and_by_initdb(platform: 
         assert platform.kube.all("mysqlbackups") == [] and platform.kube.find("secrets", f"{name}-s3") is None
         on_primary(platform, demo, f"DROP TABLE {SCHEMA}.titles", f"DELETE FROM {SCHEMA}.salaries LIMIT 100")
 
-        deploy: dict[str, object] = {"create": "true", "servers": 1, "routers": 0}
+        deploy: dict[str, object] = {"create": "true", "servers": 1, "routers": 0, "keep_events_disabled": "false"}
         done = platform.succeeds("restore", cluster=elsewhere, backup=name, **deploy)
         assert (done.outputs["backup"], done.outputs["checked"]) == (name, "sha256")
         assert done.outputs["rows"] == backup.outputs["rows"]

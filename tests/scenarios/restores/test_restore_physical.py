@@ -107,7 +107,7 @@ def check_copy(platform, shop, cutoff, passwords):
             assert not query(connection, "SELECT 1 FROM mysql.slave_master_info WHERE channel_name = 'upstream'")
     with connect(platform, COPY) as connection:
         events = f"SELECT status FROM information_schema.events WHERE event_schema = '{shop.schema}'"
-        assert query(connection, events) == [("ENABLED",)]
+        assert query(connection, events) == [("DISABLED",)], "a copy runs no events"
         assert query(connection, "SELECT COUNT(*) FROM mysql_innodb_cluster_metadata.clusters") == [(1,)]
     assert "initDB" not in kube.cluster(COPY)["spec"] and not kube.find("secrets", f"{COPY}-clone-donor")
     assert set(kube.secret(f"{COPY}-root")) == {"rootUser", "rootHost", "rootPassword"}

@@ -25,7 +25,7 @@ SETUP = (
     "CREATE TABLESPACE cool",
     "CREATE TABLESPACE unused",
 )
-NOT_COPIED = "persisted[require_secure_transport], persisted[sql_mode], persisted[transaction_isolation]"
+PERSISTED = "SELECT @@global.require_secure_transport, @@global.transaction_isolation"
 TABLESPACES = "SELECT name FROM information_schema.innodb_tablespaces WHERE space_type = 'General' ORDER BY 1"
 STATE = "SELECT @@global.time_zone, @@event_scheduler, @@div_precision_increment, COUNT(*) FROM ps.ticks"
 
@@ -51,13 +51,13 @@ def test_settings_are_applied_or_named(platform):
 
         like = {"create": "true", "like": "backup", "routers": 0}
         done = platform.succeeds("restore", 500, cluster=COPY, backup=physical, until="latest", servers=2, **like)
-        assert done.outputs["not-copied"] == NOT_COPIED
-        assert "transaction_isolation=READ-COMMITTED" in platform.logs(done)
+        assert (done.outputs["verdict"], done.outputs["not-copied"]) == ("complete", "")
         members = topology(platform, COPY).members
         assert len(members) == 2
         for member in members:
             with connect(platform, COPY, member.address) as connection:
                 assert query(connection, STATE) == [("Asia/Seoul", "OFF", 6, 0)]
+                assert query(connection, PERSISTED) == [(1, "READ-COMMITTED")]
                 assert query(connection, TABLESPACES) == [("cold",), ("mysql",)]
                 assert "TABLESPACE `cold`" in query(connection, f"SHOW CREATE TABLE {shop.schema}.orders")[0][1]
         kube.delete("innodbclusters", COPY)
@@ -66,9 +66,8 @@ def test_settings_are_applied_or_named(platform):
         assert verified.outputs.get("verdict") == "PASS", platform.logs(verified)
 
         dump = platform.succeeds("backup", cluster=SOURCE).outputs["backup"]
-        done = platform.succeeds("restore", 400, cluster=LOADED, backup=dump, **like)
-        assert done.outputs["not-copied"] == NOT_COPIED
-        assert "The time zone Asia/Seoul was not applied" in platform.logs(done)
+        done = platform.run("restore", 400, cluster=LOADED, backup=dump, **like)
+        assert (done.phase, done.outputs["missing-objects"]) == ("Failed", "setting time_zone")
         with connect(platform, LOADED) as connection:
             assert query(connection, STATE) == [("SYSTEM", "OFF", 6, 0)]
 

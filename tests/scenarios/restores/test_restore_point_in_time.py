@@ -224,7 +224,7 @@ def test_recovery_copies_settings_plugins_and_prepared_xa_to_all_members(platfor
         shop.wait_until_archived()
         refused = platform.run("restore", mycnf="lower_case_table_names=0", **parameters)
         assert "lower_case_table_names=1" in platform.logs(refused) and not platform.kube.find("innodbclusters", name)
-        done = platform.succeeds("restore", keep_events_disabled="true", **parameters)
+        done = platform.succeeds("restore", **parameters)
         assert done.outputs["disabled-events"] == f"{shop.schema}.tidy"
         with connect(platform, name) as connection:
             query(connection, done.outputs["prepared-xa"].partition(" or ")[0])

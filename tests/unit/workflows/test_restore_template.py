@@ -59,7 +59,7 @@ def test_cluster_is_deployed_only_with_create_and_without_dry_run() -> None:
             "clone-backup",
             f"{allowed} && ({goes_on}" + " && '{{steps.find-backup.outputs.parameters.kind}}' == 'physical')",
         ),
-        ("create-copy", f"{allowed} && ({goes_on}" + " && '{{workflow.parameters.like}}' != '')"),
+        ("create-copy", f"{allowed} && ({goes_on}" + " && '{{steps.find-backup.outputs.parameters.like}}' != '')"),
         ("deploy-cluster", f"{allowed} && ({goes_on})"),
         ("restore", allowed),
     ]
@@ -98,7 +98,7 @@ def test_template_has_s3_settings_and_global_outputs() -> None:
     published = {each["globalName"] for each in outputs if each["name"] != "asks-approval"}
     assert published == {
         *("backup", "rows", "seconds", "seconds-applied", "gtid", "gtids-taken", "aside", "checked"),
-        *("verdict", "missing-objects", "members-online", "left-out", "next"),
+        *("verdict", "missing-objects", "members-online", "left-out", "next", "summary"),
         *("transactions", "last-gtid", "last-committed", "next-gtid", "next-committed", "disabled-events"),
         *("prepared-xa", "old-rows", "plan", "accounts-created", "accounts-skipped", "rejected-secrets"),
     }

@@ -54,7 +54,7 @@ def choose_history(
         raise Refused.because([problem])
     problem = (
         f"no binlog archive can be replayed on a backup of {name}. Point-in-time recovery requires the label "
-        'tiphys.dev/binlogs: "on" and a backup created without `include`. Omit `until` to restore only the backup'
+        'tiphys.dev/binlogs: "on" and a backup created without `include`. Set until=backup to restore only the backup'
     )
     raise NothingToReplay.because([problem])
 
@@ -85,7 +85,7 @@ def check_is_current(
     if until := _last_target(extent, archives, backups):
         options.append(f"To get the older history, without anything written since, set until={iso(until)}")
     elif backup := next((backup for backup in backups if belongs_to(backup, history)), None):
-        options.append(f"To get the older history as of its backup, set backup={backup.name} and omit `until`")
+        options.append(f"To get the older history as of its backup, set backup={backup.name} and until=backup")
     why = "A restore of the current data needs a backup of the current history."
     # The source may be gone or in another namespace, and a backup may exist that this recovery was not allowed to use.
     command = submit("backup", why, cluster=history.cluster).command(history.namespace)

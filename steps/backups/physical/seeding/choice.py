@@ -8,10 +8,11 @@ from steps.backups.catalog.listing import parse_backup, read_catalog, read_head
 from steps.backups.catalog.model import Backup
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.source import S3Source
-from steps.backups.like import read_source, sized_like
+from steps.backups.like import sized_like, source_for
 from steps.backups.physical.seeding.requirements import mycnf_of, refusal, version_of
 from steps.backups.physical.seeding.seed import obstacles, seeded_from
 from steps.backups.physical.stored import PhysicalBackup
+from steps.backups.restore_role import RestoreRole
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
@@ -71,6 +72,7 @@ class NewCluster:
     wanted: ClusterRequest
     like: str | None
     needs_dump: list[str] = field(default_factory=list)
+    role: RestoreRole = RestoreRole.COPY
 
     def plan(self, backup: PhysicalBackup) -> tuple[ClusterRequest, SourceSpec | None]:
         """Return the cluster request, completed with the backup's version and settings.
@@ -78,7 +80,9 @@ class NewCluster:
         Also return the cluster spec that the `like` parameter selects, or None if `like` is not set.
         """
         manifest = backup.manifest
-        source = read_source(self.kube, self.like, backup.source, manifest.name) if self.like else None
+        source = None
+        if self.like:
+            source = source_for(self.kube, self.like, backup.source, manifest.name, cluster=self.name, role=self.role)
         copied = spec_for(source, self.name)[0].get("mycnf", "") if source else ""
         wanted = sized_like(source, self.wanted) if source else self.wanted
         mycnf = mycnf_of(manifest, wanted.mycnf, copied)

@@ -7,12 +7,15 @@ from __future__ import annotations
 
 import copy
 import re
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import read, settings_of
 from steps.cluster.model.client import CLUSTER_LABEL
 from steps.cluster.model.labels import ENVIRONMENT_LABEL
+from steps.cluster.model.policy.production import is_production
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import DEFAULT_LABELS, ClusterRequest, new_cluster
 from steps.cluster.model.spec.merge import merge_mycnf
@@ -30,6 +33,8 @@ _ADDRESS_ANNOTATION = re.compile(
 They are not copied, because the new Service would take the name or address away from the source cluster.
 """
 _BOUND_VOLUME = ("volumeName", "dataSource", "dataSourceRef")
+_OPERATOR_LABEL = re.compile(r"component|tier|(mysql\.oracle\.com|app\.kubernetes\.io|statefulset\.kubernetes\.io)/.*")
+"""The keys of the labels that pods can have without `podLabels`."""
 
 
 def spec_for(source: SourceSpec, name: str) -> tuple[dict[str, Any], list[str]]:
@@ -54,6 +59,32 @@ def spec_for(source: SourceSpec, name: str) -> tuple[dict[str, Any], list[str]]:
             del annotations[key]
             omitted.append(f"service.annotations.{key}")
     return spec, omitted
+
+
+def without_production(source: SourceSpec) -> SourceSpec:
+    if is_production({ENVIRONMENT_LABEL: source.environment}):
+        return replace(source, environment=DEFAULT_LABELS[ENVIRONMENT_LABEL])
+    return source
+
+
+def without_selected_labels(source: SourceSpec, name: str, selectors: Sequence[Mapping[str, str]]) -> SourceSpec:
+    """Omit the pod labels by which one of the Services' `selectors` would send clients to the cluster `name`."""
+    spec = copy.deepcopy(source.spec)
+    omitted = list(source.omitted)
+    for path in ("podLabels", "router.podLabels"):
+        labels = lookup(spec, *path.split(".")) or {}
+        renamed = {key: name if value == source.name else value for key, value in labels.items()}
+        own = {**renamed, CLUSTER_LABEL: name}
+        selected = {key for selector in selectors if _may_select(selector, own) for key in selector}
+        for key in sorted(selected & labels.keys()):
+            if renamed[key] != name:  # A Service that selects the new name is meant for the new cluster.
+                del labels[key]
+                omitted.append(f"{path}.{key}")
+    return replace(source, spec=spec, omitted=tuple(omitted))
+
+
+def _may_select(selector: Mapping[str, str], labels: Mapping[str, str]) -> bool:
+    return all(labels[key] == selector[key] if key in labels else _OPERATOR_LABEL.fullmatch(key) for key in selector)
 
 
 def copy_of(source: SourceSpec, name: str, request: ClusterRequest, settings: str = "") -> Cluster:

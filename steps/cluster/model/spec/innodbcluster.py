@@ -46,7 +46,7 @@ class ClusterRequest:
         binlogs: "on", "off" or "keep".
         join_guard: "on", "off" or "keep".
         profile: Names of profiles, separated by commas. Only `build_cluster` applies it and the three fields before it.
-        is_storage_given: Whether the user has set `storage`, possibly to the default size.
+        is_storage_given: Whether the user has set `storage`, possibly to the default size. Likewise for the counts.
     """
 
     servers: int
@@ -64,6 +64,17 @@ class ClusterRequest:
     storage_class: str = ""
     profile: str = ""
     is_storage_given: bool = False
+    is_servers_given: bool = False
+    is_routers_given: bool = False
+
+    @property
+    def overrides_servers(self) -> bool:
+        """Whether `servers` takes precedence over the count in a copied spec."""
+        return self.is_servers_given or self.servers != DEFAULT_REQUEST.servers
+
+    @property
+    def overrides_routers(self) -> bool:
+        return self.is_routers_given or self.routers != DEFAULT_REQUEST.routers
 
     @property
     def overrides_storage(self) -> bool:

@@ -14,7 +14,18 @@ MEMORY = Text("an amount of memory", "0-9.kKMGTPi", 20, first="0-9", form="size"
 SIZE_HELP = "CPU, memory, volume and buffer sizes of each server."
 
 servers = option(
-    "--servers", type=click.IntRange(1, 9), default=3, help="Number of MySQL servers. An odd number is recommended."
+    "--servers",
+    type=click.IntRange(1, 9),
+    default=None,
+    help="Number of MySQL servers. An odd number is recommended. If empty, a copied spec sets it, or else it is "
+    f"{DEFAULT_REQUEST.servers}.",
+)
+routers = option(
+    "--routers",
+    type=click.IntRange(0, 9),
+    default=None,
+    help="Number of MySQL Routers, which clients connect to. If empty, a copied spec sets it, or else it is "
+    f"{DEFAULT_REQUEST.routers}.",
 )
 storage = option(
     "--storage",
@@ -56,4 +67,6 @@ def request_of(options: object) -> ClusterRequest:
     """Return the cluster that the options of a step request. Options that it lacks have their defaults."""
     values = {each.name: getattr(options, each.name, None) for each in fields(ClusterRequest)}
     values["is_storage_given"] = bool(values["storage"])
+    values["is_servers_given"] = values["servers"] is not None
+    values["is_routers_given"] = values["routers"] is not None
     return replace(DEFAULT_REQUEST, **{name: value for name, value in values.items() if value not in (None, "")})

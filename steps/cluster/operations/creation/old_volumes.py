@@ -17,15 +17,18 @@ from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
+from steps.cluster.model.operator.data_volumes import is_claim_of
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import claim_name, pod_name
 from steps.cluster.operations.creation.old_server import USER, OldServer
 from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
+from steps.core.advice import Advice, Risk, manual
 from steps.core.documents import lookup
 from steps.core.errors import Refused, Temporary
 from steps.core.log import log
+from steps.core.text import sentence
 
 MOST_SERVERS = 9
 """Maximum number of members in a group (MySQL manual, Group Replication Limitations)."""
@@ -54,6 +57,20 @@ def earlier_claims(kube: Kube, cluster: str, existing: Cluster | None) -> list[O
         return claims
     created = existing["metadata"]["creationTimestamp"]
     return [claim for claim in claims if claim["metadata"]["creationTimestamp"] < created]
+
+
+def refuse_old_volumes(kube: Kube, name: str, *cures: Advice) -> None:
+    """Raise Refused if a new cluster, which must be empty, would start on old volumes. `cures` keep their data."""
+    if not (found := earlier_claims(kube, name, None)):
+        return
+    claims = list(map(name_of, found))
+    if not all(is_claim_of(claim, name) for claim in found):
+        reason = f"{name} would use volumes that may be another workload's (PVC {', '.join(claims)})"
+        raise Refused.because([f"{reason}. Choose another name"])
+    seen = f"{name} would start with the data of a deleted cluster (PVC {', '.join(claims)})"
+    action = "Choose another name. Or, if you do not need that data, run this and repeat the run:"
+    command = f"kubectl delete pvc {' '.join(claims)} -n {kube.namespace}"
+    raise Refused.because([seen], advice=[*cures, manual(f"{action}\n{command}", sentence(seen), Risk.DATA_LOSS)])
 
 
 def kept_claims(kube: Kube, cluster: Cluster) -> list[str]:

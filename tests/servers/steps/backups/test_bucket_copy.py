@@ -17,7 +17,8 @@ from steps.backups.pruning.binlogs import prune_binlogs
 from steps.backups.recovery import target as recovery_target
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model import client
-from steps.core.errors import StepError
+from steps.core.advice import take_offered
+from steps.core.errors import Refused, StepError
 from steps.runbooks.restore import find_backup as find_step
 from steps.runbooks.restore import request
 from tests.help.backups.bucket_copy import advised_parameters, advised_plan, plan_restore
@@ -26,7 +27,7 @@ from tests.help.tiphys.binlogs_cli import bucket as bucket  # Imported as a pyte
 from tests.help.tiphys.binlogs_cli import run
 from tiphys.binlogs.status import backup_spans
 
-NO_CLUSTERS = SimpleNamespace(namespace="tiphys", find_cluster=lambda _: None)
+NO_CLUSTERS = SimpleNamespace(namespace="tiphys", find_cluster=lambda _: None, clusters=list, all=lambda _: [])
 
 
 @pytest.fixture
@@ -144,8 +145,19 @@ def test_advice_keeps_the_parameters_of_the_restore(shop, find):
     lose(shop, "pieces", 6)
     with pytest.raises(DamagedArchive, match=f"can be reached is {iso(time_of(shop, 5))}") as error:
         find("--until=latest", "--like=backup", "--keep-events-disabled=true")
-    kept = {"cluster": "copy", "create": "true", "servers": "3", "like": "backup", "keep-events-disabled": "true"}
+    kept = {"cluster": "copy", "create": "true", "role": "successor", "like": "backup", "keep-events-disabled": "true"}
     assert advised_parameters(error.value) == {**kept, "backup": shop.backup, "until-gtid": str(gtid_of(shop, 5))}
+
+
+@pytest.mark.variation
+def test_successor_is_refused_with_both_choices_if_its_archive_cannot_be_replayed(shop, find):
+    lose(shop, "pieces", 6)
+    take_offered()
+    with pytest.raises(Refused, match="cannot be replayed to its end"):
+        find()
+    partly, backup_only = take_offered()
+    assert partly.parameters["until-gtid"] == str(gtid_of(shop, 5))
+    assert backup_only.parameters["until"] == "backup" and backup_only.parameters["role"] == "successor"
 
 
 def test_advice_keeps_the_arguments_for_the_new_cluster(shop, find, monkeypatch):

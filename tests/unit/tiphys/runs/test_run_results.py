@@ -93,11 +93,11 @@ def test_result_is_said_in_words_unless_the_run_only_planned():
     assert list(map(str, result(real))) == ["", "db now has 5 servers and 1 Router. It had 3 servers and 1 Router."]
     assert list(map(str, result(dry))) == ["", "add 2"]
     copy = of_runbook(
-        "restore", {"create": "true"}, verdict="complete", rows="2002", backup="b", summary="It is ready."
+        "restore", {"create": "true"}, verdict="complete", rows="2002", backup="b", summary="Complete: restored b."
     )
-    assert list(map(str, result(copy)))[1:] == [
+    assert list(map(str, result(copy)))[1:3] == [
         "Verdict: complete",
-        "Restored 2,002 rows from b into the new cluster db.",
+        "Complete: restored b.",
     ]
 
 

@@ -73,8 +73,8 @@ def test_plain_restore_is_advised_if_no_time_can_be_recovered(shop):
     backup = shop.back_up(0)
     fork(shop, shop.created)
     message = refusal(shop)
-    assert f"set backup={backup} and omit `until`" in message and "until=" not in message
-    assert "Omit `until`" in refusal(shop, shop.created)
+    assert f"set backup={backup} and until=backup" in message and message.count("until=") == 1
+    assert "Set until=backup" in refusal(shop, shop.created)
 
 
 def test_backup_is_not_used_for_a_time_in_its_second_without_a_later_transaction(shop):
@@ -98,4 +98,4 @@ def test_no_time_is_advised_if_a_gap_begins_within_the_second_of_the_backup(shop
     shop.archive.append(shop.last)
     shop.add(3)
     message = refusal(shop)
-    assert "has a gap" in message and "Omit `until`" in message and "Choose a time" not in message
+    assert "has a gap" in message and "Set until=backup" in message and "Choose a time" not in message

@@ -91,8 +91,13 @@ def test_existing_cluster_keeps_its_version(found):
 
 
 @pytest.mark.variation
-def test_large_backup_uses_one_server_unless_servers_or_volumes_exist(found, monkeypatch):
+def test_large_backup_uses_one_server_unless_servers_exist(found, monkeypatch):
     assert (found().servers, found(clone="always").servers) == (3, 1)
     monkeypatch.setattr(cloning, "MIN_BYTES", 10)
     assert (found().servers, found(clone="never").servers) == (1, 3)
-    assert found(cluster="there").servers == found(cluster="deleted").servers == 3
+    assert found(cluster="there").servers == 3
+
+
+def test_old_volumes_are_refused_before_anything_is_created(found):
+    with pytest.raises(Refused, match="datadir-deleted-2"):
+        found(cluster="deleted")

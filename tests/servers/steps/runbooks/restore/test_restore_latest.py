@@ -45,10 +45,12 @@ class Shop:
         self.archive.save_history()
         self.first = first
 
-    def back_up(self, number, *exclude, holds=None, include=()):
+    def back_up(self, number, *exclude, holds=None, include=(), schedule=""):
         name, time = f"shop-{day(number):%Y%m%d-%H%M%S}", day(number).isoformat()
         source = {"cluster": "shop", "namespace": "tiphys", "server": "s", "pod": "p", "server_version": "9.7.4"}
         content = {"gtid_executed": f"{self.group}:{self.first}-{holds or number}", "tables": {}}
+        if schedule:
+            source["cluster_spec"] = {"name": "shop", "spec": {}, "annotations": {"tiphys.dev/backup": schedule}}
         manifest = Manifest(name=name, begin=time, end=time, include=include, exclude=exclude, **source, **content)
         self.bucket.put(f"backups/{name}/tiphys.json", manifest.dump())
         return name
@@ -111,7 +113,7 @@ def test_recovery_uses_partial_backup_if_complete_one_cannot_reach_target(bucket
     assert plan(bucket).backup.name == partial and logged(capsys, "backup-partial")
 
 
-def test_plain_restore_prefers_complete_backup_only_with_same_gtids(bucket, capsys):
+def test_plain_restore_passes_over_a_one_off_partial_backup(bucket, capsys):
     shop = Shop(bucket, first=16, last=16)
     table = shop.back_up(16, include=("web.orders",))
     assert resolve(bucket) == (table, "include=web.orders")
@@ -119,7 +121,9 @@ def test_plain_restore_prefers_complete_backup_only_with_same_gtids(bucket, caps
     partial = shop.back_up(18, SESSIONS, holds=17)
     assert resolve(bucket) == (complete, "")
     assert resolve(bucket, partial) == (partial, f"exclude={SESSIONS}")
-    newer = shop.back_up(19, SESSIONS)
+    shop.back_up(19, SESSIONS)
+    assert resolve(bucket) == (complete, "")
+    newer = shop.back_up(20, SESSIONS, schedule=f"parallel=2 exclude={SESSIONS}")
     assert resolve(bucket) == (newer, f"exclude={SESSIONS}")
     assert [line["backup"] for line in logged(capsys, "backup-partial")] == [table, partial, newer]
 

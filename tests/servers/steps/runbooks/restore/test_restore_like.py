@@ -65,7 +65,14 @@ def namespace(kube, bucket, monkeypatch):
     monkeypatch.setattr(Bucket, "close", lambda self: None)
     monkeypatch.setattr(find_module, "_check_cluster_is_empty", lambda *_, **__: None)
     yield
-    for resource in ("innodbclusters", "secrets", "serviceaccounts", "configmaps", "persistentvolumeclaims"):
+    for resource in (
+        "innodbclusters",
+        "secrets",
+        "serviceaccounts",
+        "services",
+        "configmaps",
+        "persistentvolumeclaims",
+    ):
         for found in kube.all(resource):
             kube.patch(resource, found["metadata"]["name"], {"metadata": {"finalizers": []}})
             kube.delete(resource, found["metadata"]["name"])
@@ -122,7 +129,7 @@ def deploy(kube, like="backup", clone="auto", **values):
     Also check that deploy-cluster would leave that cluster unchanged.
     """
     found = run(find_backup, like=like, clone=clone, **values)
-    from_backup = {"start_with": found.servers, "version": found.version, "mycnf": found.overrides}
+    from_backup = {"start_with": found.servers, "version": found.version, "mycnf": found.overrides, "role": found.role}
     run(create_copy, like=like, **{**values, **from_backup})
     request = ClusterRequest(found.servers, found.routers, found.version, found.mycnf, found.storage)
     assert create_or_update(kube, "copy", request, earlier=None) == "unchanged"
@@ -164,6 +171,49 @@ def test_parameters_that_differ_from_their_defaults_win_over_a_live_cluster(kube
     assert deploy(kube, **values)["spec"] == spec
     with pytest.raises(Refused, match="different server settings"):
         deploy(kube, **{**values, "mycnf": "max_connections=51"})
+
+
+@pytest.mark.variation
+def test_counts_that_equal_the_defaults_win_if_they_are_given(kube, back_up):
+    back_up(new_cluster("shop", ClusterRequest(1, 0)))
+    copy = deploy(kube, servers=3, routers=2)
+    assert (copy.server_count, copy.router_count) == (3, 2)
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize(
+    ("other", "options", "role"),
+    [
+        (None, {}, "successor"),
+        (None, {"until": "backup"}, "successor"),
+        (None, {"schemas": "shop"}, "copy"),
+        (None, {"from_namespace": "tiphys"}, "copy"),
+        ({"name": "shop"}, {}, "copy"),
+        ({"name": "shop"}, {"role": "successor"}, "successor"),
+        ({"name": "shop2", "annotations": {"tiphys.dev/succeeds": "shop"}}, {}, "copy"),
+    ],
+)
+def test_only_the_replacement_of_a_lost_cluster_is_a_successor(kube, back_up, monkeypatch, other, options, role):
+    monkeypatch.setattr("steps.backups.mirror.location.installation_id", lambda: "another")
+    source = new_cluster("shop", ClusterRequest(1, 0))
+    back_up(source)
+    if other:
+        kube.create("innodbclusters", {**source, "metadata": other})
+    found = run(find_backup, **options)
+    assert (found.role, found.like) == (role, "backup" if role == "successor" else "")
+
+
+@pytest.mark.variation
+def test_copy_is_not_production_and_gets_no_label_that_a_service_selects(kube, back_up):
+    source = new_cluster("shop", ClusterRequest(1, 0, environment="production"))
+    source.spec["podLabels"] = {"database": "orders", "team": "sales"}
+    back_up(source)
+    ports = [{"port": 3306}]
+    add(kube, "Service", "orders", spec={"selector": {"database": "orders", "component": "mysqld"}, "ports": ports})
+    add(kube, "Service", "web", spec={"selector": {"team": "sales", "app": "web"}, "ports": ports})
+    assert run(find_backup, like="backup", role="copy").not_copied == "podLabels.database"
+    copy = deploy(kube, role="copy")
+    assert (copy.labels[ENVIRONMENT_LABEL], copy.spec["podLabels"]) == ("test", {"team": "sales"})
 
 
 def test_cloned_copy_starts_with_one_server_and_records_the_size_of_its_source(kube, back_up):
@@ -239,13 +289,13 @@ def test_privileged_spec_is_accepted_only_from_an_encrypted_backup(kube, back_up
 
 def test_restore_without_like_keeps_its_defaults_and_names_what_the_copy_lacks(back_up, capsys):
     back_up(chart_cluster(PRODUCTION))
-    found = run(find_backup)
+    found = run(find_backup, role="copy")
     assert (found.servers, found.routers, found.storage, found.mycnf) == (3, 2, "5Gi", "")
     lacks = {"TLS certificates", "mycnf", "serviceAccountName", "podSpec.tolerations", "keyring", "readReplicas"}
     assert lacks <= set(found.not_copied.split(", "))
     events = [json.loads(line) for line in capsys.readouterr().err.splitlines()]
     (warning,) = [event["message"] for event in events if event["event"] == "warning-given"]
-    assert "is a test cluster" in warning and "like=backup" in warning
+    assert "like=backup" in warning
 
 
 @pytest.mark.parametrize(("encrypted", "dependencies"), [(True, True), (True, False), (False, True)])
@@ -295,9 +345,9 @@ def test_zones_and_the_fields_of_a_profile_are_not_reported_as_lacking(kube, bac
     source.spec["podSpec"]["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"].pop()
     source.spec["imageRepository"] = "registry.example.com/mysql"
     back_up(source)
-    assert run(find_backup).not_copied == "imageRepository"
+    assert run(find_backup, role="copy").not_copied == "imageRepository"
     set_profiles(kube, default={"imageRepository": "registry.example.com/mysql"})
-    assert run(find_backup).not_copied == ""
+    assert run(find_backup, role="copy").not_copied == ""
 
 
 @pytest.mark.variation

@@ -32,6 +32,9 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
         "request.resolve": resolved,
         "choice.read_plan": None,
         "step.check_space": [],
+        "lineage.find_entry": None,
+        "choice.find_entry": None,
+        "step.absent_definers": [],
         "step.restore_from": MISSING,
     }.items():
         monkeypatch.setattr(f"steps.runbooks.restore.{name}", lambda *_, value=value, **__: value)
@@ -65,6 +68,7 @@ def test_incomplete_restore_exits_with_40_and_keeps_its_outputs() -> None:
         run()
     assert caught.value.exit_code == 40
     assert caught.value.outputs.missing_objects == "view shop.totals"
+    assert caught.value.outputs.summary.startswith("Incomplete: restored 1 row from b into demo")
 
 
 def test_incomplete_restore_succeeds_with_accept_missing() -> None:
