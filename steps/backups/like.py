@@ -17,7 +17,7 @@ from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.copy import without_production, without_selected_labels
 from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest
 from steps.cluster.model.spec.references import excessive_access
-from steps.cluster.model.spec.source import SourceSpec
+from steps.cluster.model.spec.source import SourceSpec, invalid_paths
 from steps.core.declare import option
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Refused
@@ -60,9 +60,9 @@ def read_manifest(bucket: Bucket, backup: str) -> Manifest:
 
 
 def stored_spec(bucket: Bucket, backup: str) -> SourceSpec | None:
-    """Return the InnoDBCluster that a backup of Tiphys records, or None if it records none."""
+    """Return the InnoDBCluster that a backup of Tiphys records, or None if it has no valid one."""
     document = read_manifest(bucket, backup).cluster_spec
-    return SourceSpec.parse(document, backup) if document else None
+    return None if any(invalid_paths(document)) else SourceSpec.parse(document, backup)
 
 
 def read_source(kube: Kube, like: str, dump: Source, backup: str) -> SourceSpec:

@@ -10,7 +10,7 @@ from itertools import dropwhile
 from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.binlogs.archive.spans import gtids_of
 from steps.backups.binlogs.recovery_plan import MAX_EXTRA_REPLAY, holds_more
-from steps.backups.catalog.missing_files import has_all_files
+from steps.backups.catalog.missing_files import has_all_files, lacking_files
 from steps.backups.catalog.model import Backup
 from steps.backups.catalog.verifications import FAIL
 from steps.backups.like import stored_spec
@@ -28,7 +28,7 @@ def _is_one_off(bucket: Bucket, backup: Backup, backups: Sequence[Backup]) -> bo
     if not backup.exclude:
         return False
     earlier = [each for each in backups if each.begin < backup.begin and each.verdict != FAIL]
-    fuller = next((each for each in earlier if holds_more(each, backup) and has_all_files(bucket, each.name)), None)
+    fuller = next((each for each in earlier if holds_more(each, backup) and not lacking_files(bucket, each.name)), None)
     if fuller is None or set(backup.exclude) <= _scheduled_exclusions(bucket, backup):
         return False
     # A schedule outside Tiphys can be recognized only by its repeated backups.

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from contextlib import closing
 
-from steps.backups.binlogs.archive.layout import archives_of
 from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.status.backups import catalog_or_error
 from steps.clients.kube.api import Object
@@ -14,14 +12,12 @@ from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
-from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.finding import CRITICAL, Finding
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator.data_volumes import is_claim_of
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.old_volumes import earlier_claims
 from steps.core.advice import Advice, Risk, manual
-from steps.core.errors import StepError
 from steps.core.submission import submit
 from steps.core.text import sentence
 
@@ -73,22 +69,13 @@ def lost_cluster(cluster: str, namespace: str) -> list[Finding]:
     if isinstance(catalog, str) or not catalog.of(cluster, namespace):
         return []
     seen = f"there is no InnoDBCluster {cluster} and none of its volumes, but this namespace has backups of it"
-    until = "latest" if _may_have_archive(cluster, namespace) else None
-    source = "its newest backup and its binlog archive" if until else "its newest backup, without any later writes"
+    source = "its newest backup and any binlog archive"
     reason = f"{sentence(seen)} This restores it from {source}. If it has a standby, promote that instead."
-    restore = submit("restore", reason, cluster=cluster, create=True, like="backup", backup="latest", until=until)
+    restore = submit("restore", reason, cluster=cluster, create=True, backup="latest")
     finding = Finding(
         "cluster", CRITICAL, seen, "the cluster is lost, unless it was deleted on purpose", advice=[restore]
     )
     return [finding.in_namespace(namespace)]
-
-
-def _may_have_archive(cluster: str, namespace: str) -> bool:
-    try:
-        with closing(Bucket.from_environment()) as bucket:
-            return bool(archives_of(bucket, namespace, cluster))
-    except StepError:
-        return True  # The restore then reports the problem, and does not silently omit the archived writes.
 
 
 def unfinished_deletion(cluster: Cluster, servers: Sequence[Object]) -> list[Finding]:

@@ -12,7 +12,7 @@ from steps.backups.binlogs.archive.layout import Extent
 from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
 from steps.backups.catalog.foreign_dumps import is_foreign
 from steps.backups.catalog.listing import parse_backup, read_catalog, read_head
-from steps.backups.catalog.missing_files import has_all_files
+from steps.backups.catalog.missing_files import lacking_files
 from steps.backups.catalog.model import Backup
 from steps.backups.like import BACKUP, stored_spec
 from steps.backups.recovery.partial_backups import without_one_offs
@@ -82,7 +82,7 @@ def find_entry(bucket: Bucket, name: str, options: BackupSelection) -> Backup | 
     if name == "latest":
         namespace = options.location(options.namespace).namespace
         backups = read_catalog(bucket, leftovers=False).latest(options.origin, namespace, physical=True)
-        return next((each for each in without_one_offs(bucket, backups) if has_all_files(bucket, each.name)), None)
+        return next((each for each in without_one_offs(bucket, backups) if not lacking_files(bucket, each.name)), None)
     try:
         return parse_backup(name, read_head(bucket, name))
     except Temporary:

@@ -222,7 +222,9 @@ def test_recovery_skips_an_older_backup_that_lacks_files(shop, capsys):
 
 def test_more_complete_backup_is_not_preferred_if_it_lacks_files(shop):
     back_up(shop, 2, None)
-    partial = back_up(shop, 3, b"data", exclude=("web.logs",), gtid_executed=str(shop.gtids(0, 2)))
+    scheduled = {"name": "shop", "spec": {}, "annotations": {"tiphys.dev/backup": "exclude=web.logs"}}
+    fields = {"exclude": ("web.logs",), "gtid_executed": str(shop.gtids(0, 2)), "cluster_spec": scheduled}
+    partial = back_up(shop, 3, b"data", **fields)
     assert resolve(shop) == partial
 
 
