@@ -146,8 +146,10 @@ def test_catalog_lists_a_physical_backup_and_consumers_of_dumps_refuse_it(stored
 @pytest.mark.parametrize("command", [find_step, restore], ids=lambda command: command.name)
 def test_unfinished_restore_is_not_continued_for_another_source(stored, bucket, monkeypatch, command):
     name = stored.manifest.name
-    begun = Cluster(metadata={"annotations": {BACKUP_ANNOTATION: name}}, spec={})
-    kube = SimpleNamespace(namespace="tiphys", find=lambda *_: begun, find_cluster=lambda _: begun)
+    begun = Cluster(metadata={"name": "copy", "annotations": {BACKUP_ANNOTATION: name}}, spec={})
+    kube = SimpleNamespace(
+        namespace="tiphys", find=lambda *_: begun, find_cluster=lambda _: begun, clusters=lambda: [begun]
+    )
     monkeypatch.setattr("steps.cluster.model.client.connect", lambda _: kube)
     monkeypatch.setattr("steps.runbooks.restore.step.on_primary", lambda *_: sys.exit(f"continued {name}"))
     monkeypatch.setattr(
