@@ -17,7 +17,8 @@ Dynamic variables take effect immediately, and static ones after a rolling resta
 not start with it, all changes are rolled back. Without `settings`, the run resets any variable that differs from
 `spec.mycnf`. `dry-run` shows the differences and the plan.
 
-In a cluster of one or two servers, a restart needs `allow-outage`.
+In a cluster of one or two servers, a restart needs `allow-outage`. Stored settings can be removed with
+`name=DEFAULT` even while members are down.
 """
 
 

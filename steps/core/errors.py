@@ -86,7 +86,7 @@ class FoundCritical(StepError):
 
 
 class Incomplete(StepError):
-    """A restore finished, but the server rejected part of the backup. The message lists the missing objects."""
+    """The run has ended without all of its result. The message says what is missing."""
 
     exit_code = 40
 

@@ -42,17 +42,20 @@ def may_differ(variable: str) -> bool:
     return bool(_AUTOSIZED.fullmatch(variable) or PER_MEMBER.fullmatch(variable))
 
 
-def judge_members_settings(servers: Sequence[Server]) -> list[Finding]:
-    """Compare the members' settings with each other."""
+def judge_members_settings(servers: Sequence[Server], spec: str = "") -> list[Finding]:
+    """Compare the members' settings with each other. `spec` is ``spec.mycnf`` of the InnoDBCluster."""
     responding = answering(servers)
     if len(responding) < 2:
         return []
     names = set.intersection(*(set(server.settings) for server in responding))
     differences = []
+    unstored = []
     for name in sorted(variable for variable in names if not may_differ(variable)):
         values = {server.pod: server.settings[name] for server in responding}
         if len(set(values.values())) > 1:
             differences.append(f"{name}: {_describe_values(values)}")
+            if name not in settings_of(spec):
+                unstored.append(name)
     if not differences:
         return [Finding("settings", OK, f"identical on {len(responding)} members ({len(names)} variables)")]
     return [
@@ -62,9 +65,14 @@ def judge_members_settings(servers: Sequence[Server]) -> list[Finding]:
             f"members differ: {'; '.join(differences[:5])}"
             + (f"; and {len(differences) - 5} more" if len(differences) > 5 else ""),
             "the cluster may behave differently after the next failover",
-            MEND,
+            _reset_advice(unstored) if unstored else MEND,
         )
     ]
+
+
+def _reset_advice(names: Sequence[str]) -> str:
+    settings = "; ".join(f"{name}=DEFAULT" for name in names)
+    return f"run set-config with settings='{settings}', or with the value that all members should have"
 
 
 def _describe_values(values: Mapping[str, str]) -> str:

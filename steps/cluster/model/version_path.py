@@ -127,12 +127,14 @@ class Finding:
         seen: Description of the problem and where it was found.
         means: The consequence and the recommended action.
         stops: Whether the finding blocks the upgrade unless it is accepted.
+        setting: The stored setting whose removal ends the finding, if there is one.
     """
 
     name: str
     seen: str
     means: str
     stops: bool = True
+    setting: str = ""
 
     def __str__(self) -> str:
         return f"{self.name}: {self.seen}; {self.means}"

@@ -1,11 +1,12 @@
-"""Gives a new member what replication does not bring: components, plugins and persisted settings."""
+"""Gives a new or returning member what replication does not bring: components, plugins and persisted settings."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from decimal import Decimal
+from typing import Literal
 
 from steps.clients.mysql.connection import (
     NO_CLIENT_LIMITS,
@@ -19,47 +20,84 @@ from steps.clients.mysql.connection import (
     session,
 )
 from steps.clients.mysql.option_file import same_value
-from steps.cluster.health.config_drift import PER_MEMBER
+from steps.cluster.health.config_drift import PER_MEMBER, may_differ
 from steps.cluster.operations import partial_revokes
 from steps.cluster.operations.local_changes import READ_ONLY_SECONDS, accepting_local_changes
+from steps.cluster.operations.repair.lockout import SWITCHES
 from steps.cluster.state.facts.read_servers import PERSISTED_SQL, SETTINGS_SQL
 from steps.cluster.state.topology import Member, Topology
+from steps.core.advice import manual
+from steps.core.caveats import add_caveat
 from steps.core.log import log
+from steps.core.text import join_names
 
-_NEVER_COPIED = ("transaction_read_only", "group_replication_force_members", "group_replication_start_on_boot")
-_WRONG_TYPE, _NOT_DYNAMIC = 1232, 1238
+_OWN_STATE = ("group_replication_force_members", "group_replication_start_on_boot")
+_OPERATOR_PLUGINS = ("group_replication", "clone")
+_WRONG_VALUE, _WRONG_TYPE, _NOT_DYNAMIC = 1231, 1232, 1238
+_MAX_PASSES = 5
+_CURE = "Run rolling-restart, which applies the settings that are read only at startup, and then check-cluster."
+
+
+@dataclass(frozen=True)
+class _Extension:
+    """A component by its URN, or a plugin by its name and library."""
+
+    name: str
+    library: str = ""
+
+    @property
+    def install(self) -> str:
+        if self.library:
+            return f"INSTALL PLUGIN {quoted(self.name)} SONAME {literal(self.library)}"
+        return f"INSTALL COMPONENT {literal(self.name)}"
+
+    @property
+    def uninstall(self) -> str:
+        return f"UNINSTALL PLUGIN {quoted(self.name)}" if self.library else f"UNINSTALL COMPONENT {literal(self.name)}"
 
 
 @dataclass(frozen=True)
 class _Configuration:
-    """`installs` has the INSTALL statement of each plugin and component, in an order that meets their dependencies."""
+    """The configuration of one server.
 
-    installs: list[str]
+    Attributes:
+        installed: The installed plugins and components, in an order that meets their dependencies.
+        loaded: Their names, and those of the plugins that an option loads.
+    """
+
+    installed: list[_Extension]
+    loaded: set[str]
     persisted: dict[str, str]
     running: dict[str, str]
 
 
-def inherit_configuration(topology: Topology, pod: str, credentials: Credentials) -> None:
-    """Copy what all other ONLINE members agree on. What MySQL refuses is logged, and check-cluster reports it."""
+@dataclass(frozen=True)
+class _Assignment:
+    """A SET statement for one variable, or RESET PERSIST."""
+
+    scope: Literal["GLOBAL", "PERSIST", "PERSIST_ONLY", "RESET"]
+    name: str
+    value: str = ""
+
+
+def inherit_configuration(topology: Topology, pod: str, credentials: Credentials) -> list[str]:
+    """Give a member what all other ONLINE members agree on, and remove what none of them has.
+
+    Returns:
+        The names of the components, plugins and variables that still differ. The step's result names them too.
+    """
     new = topology.member_in_pod(pod)
     others = [each for each in topology.online_with_address if each.pod != pod]
     if new is None or not new.is_online or not others:
-        return
-    own = _read(new, credentials)
-    theirs = [_read(each, credentials) for each in others]
-    agreed = [each for each in theirs[0].installs if all(each in other.installs for other in theirs)]
+        return []
+    theirs = [_read_member(each, credentials) for each in others]
     with session(new.address, SERVER_PORT, credentials, what=pod, read_timeout=READ_ONLY_SECONDS) as server:
         query(server, f"SET SESSION {NO_CLIENT_LIMITS}, sql_log_bin = OFF, sql_mode = '', transaction_read_only = OFF")
         # The components come first, because they define variables.
-        if lacking := [each for each in agreed if each not in own.installs]:
-            with accepting_local_changes(server):
-                for statement in lacking:
-                    with _reporting(pod, statement):
-                        query(server, statement)
-        for name, value in _lacking_settings(own.persisted, theirs).items():
-            is_in_effect = all(same_value(value, each.running.get(name, "")) for each in theirs)
-            with _reporting(pod, f"SET PERSIST {name}"):
-                _persist(server, pod, name, value, at_once=is_in_effect)
+        differing = [*_match_extensions(server, pod, theirs), *_match_settings(server, pod, theirs)]
+    if differing:
+        add_caveat(manual(_CURE, f"{pod} differs from the other members in {join_names(differing)}."), _CURE)
+    return differing
 
 
 def copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials) -> None:
@@ -71,41 +109,116 @@ def copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials)
         partial_revokes.enable(new.address, credentials)
 
 
-def _read(member: Member, credentials: Credentials) -> _Configuration:
+def _read_member(member: Member, credentials: Credentials) -> _Configuration:
     with member.session(credentials) as server:
         query(server, f"SET SESSION {NO_CLIENT_LIMITS}")
-        plugins = query(server, "SELECT name, dl FROM mysql.plugin")
-        components = query(server, "SELECT component_urn FROM mysql.component ORDER BY component_id")
-        installs = [f"INSTALL PLUGIN {quoted(name)} SONAME {literal(library)}" for name, library in plugins]
-        installs += [f"INSTALL COMPONENT {literal(urn)}" for (urn,) in components]
-        return _Configuration(installs, dict(query(server, PERSISTED_SQL)), dict(query(server, SETTINGS_SQL)))
+        return _read(server)
 
 
-def _lacking_settings(own: Mapping[str, str], theirs: Sequence[_Configuration]) -> dict[str, str]:
-    lacking = {}
-    for name, value in theirs[0].persisted.items():
-        is_agreed = all(each.persisted.get(name) == value for each in theirs)
-        is_per_member = name in _NEVER_COPIED or PER_MEMBER.fullmatch(name)
-        is_set_by_operator = name.startswith("group_replication_") and name in own
-        if is_agreed and own.get(name) != value and not (is_per_member or is_set_by_operator):
-            lacking[name] = value
-    return lacking
+def _read(server: Connection) -> _Configuration:
+    plugins = query(server, "SELECT name, dl FROM mysql.plugin")
+    components = query(server, "SELECT component_urn FROM mysql.component ORDER BY component_id")
+    installed = [_Extension(*row) for row in [*plugins, *components]]
+    loaded = {name for (name,) in query(server, "SELECT plugin_name FROM information_schema.plugins")}
+    return _Configuration(
+        installed=installed,
+        loaded=loaded | {each.name for each in installed},
+        persisted=dict(query(server, PERSISTED_SQL)),
+        running=dict(query(server, SETTINGS_SQL)),
+    )
 
 
-def _persist(server: Connection, pod: str, name: str, value: str | Decimal, *, at_once: bool) -> None:
-    """Persist a variable. MySQL's errors show whether it is a number, and whether it is read only at startup."""
+def _match_extensions(server: Connection, pod: str, theirs: Sequence[_Configuration]) -> list[str]:
+    """Install and uninstall plugins and components, and return the names of those that still differ."""
+    statements = _extension_statements(_read(server), theirs)
+    if not statements:
+        return []
+    with accepting_local_changes(server):
+        for statement in statements.values():
+            with _reporting(pod, statement):
+                query(server, statement)
+    return list(_extension_statements(_read(server), theirs))
+
+
+def _extension_statements(own: _Configuration, theirs: Sequence[_Configuration]) -> dict[str, str]:
+    """Return the statement for each plugin and component that differs, by name."""
+    needed = set(_OPERATOR_PLUGINS).union(*(each.loaded for each in theirs))
+    surplus = {each.name: each.uninstall for each in reversed(own.installed) if each.name not in needed}
+    agreed = [each for each in theirs[0].installed if all(each.name in other.loaded for other in theirs)]
+    return surplus | {each.name: each.install for each in agreed if each.name not in own.loaded}
+
+
+def _match_settings(server: Connection, pod: str, theirs: Sequence[_Configuration]) -> list[str]:
+    """Set variables until nothing changes, because one can reset or limit another. Return those that still differ."""
+    original = _read(server)
+    pending = _assignments(original, original, theirs)
+    for _ in range(_MAX_PASSES):
+        if not pending:
+            break
+        for assignment in pending:
+            with _reporting(pod, f"{assignment.scope} {assignment.name}"):
+                _assign(server, assignment)
+        attempted = pending
+        pending = _assignments(original, _read(server), theirs)
+        if pending == attempted:
+            break
+    return sorted({each.name for each in pending})
+
+
+def _assignments(original: _Configuration, own: _Configuration, theirs: Sequence[_Configuration]) -> list[_Assignment]:
+    """Return the statements for the variables that any server has persisted, or that an earlier statement changed."""
+    persisted = {name for each in (original, *theirs) for name in each.persisted}
+    changed = {name for name, value in own.running.items() if original.running.get(name) != value}
+    assignments = []
+    for name in sorted(persisted | {name for name in changed if not may_differ(name)}):
+        if name in SWITCHES:
+            is_inherited = not any(name in each.persisted for each in theirs)  # A lock-out is removed, never copied.
+        else:
+            is_inherited = not (name in _OWN_STATE or PER_MEMBER.fullmatch(name))
+        if is_inherited:
+            assignments += _assignments_of(name, own, theirs)
+    return assignments
+
+
+def _assignments_of(name: str, own: _Configuration, theirs: Sequence[_Configuration]) -> list[_Assignment]:
+    """Return the statements for one variable. It is left alone as far as the other members disagree."""
+    persisted = theirs[0].persisted.get(name)
+    if any(each.persisted.get(name) != persisted for each in theirs):
+        return []
+    running = theirs[0].running.get(name, "")
+    is_agreed = name in own.running and all(each.running.get(name) == running for each in theirs)
+    runs_differently = is_agreed and own.running[name] != running
+    if persisted is None:
+        reset = [_Assignment("RESET", name)] if name in own.persisted else []
+        return [*reset, _Assignment("GLOBAL", name, running)] if runs_differently else reset
+    if runs_differently and same_value(persisted, running):
+        return [_Assignment("PERSIST", name, persisted)]
+    is_persisted = name in own.persisted and same_value(own.persisted[name], persisted)
+    return [] if is_persisted else [_Assignment("PERSIST_ONLY", name, persisted)]
+
+
+def _assign(server: Connection, assignment: _Assignment) -> None:
+    if assignment.scope == "RESET":
+        query(server, f"RESET PERSIST IF EXISTS {quoted(assignment.name)}")
+    else:
+        _set(server, assignment.scope, assignment.name, assignment.value)
+
+
+def _set(server: Connection, scope: str, name: str, value: str | Decimal) -> None:
+    """Set a variable. MySQL's errors show whether it is a number or NULL, and whether it is read only at startup."""
     import mysql.connector
 
     variable = ".".join(map(quoted, name.split(".")))
     text = literal(value) if isinstance(value, str) else value
     try:
-        query(server, f"SET {'PERSIST' if at_once else 'PERSIST_ONLY'} {variable} = {text}")
+        query(server, f"SET {scope} {variable} = {text}")
     except mysql.connector.Error as error:
         if error.errno == _WRONG_TYPE and isinstance(value, str):
-            _persist(server, pod, name, Decimal(value), at_once=at_once)
-        elif error.errno == _NOT_DYNAMIC and at_once:
-            _persist(server, pod, name, value, at_once=False)
-            log("warning-given", message=f"The persisted value of {name} takes effect when {pod} restarts.")
+            _set(server, scope, name, Decimal(value))
+        elif error.errno == _NOT_DYNAMIC and scope == "PERSIST":
+            _set(server, "PERSIST_ONLY", name, value)
+        elif error.errno == _WRONG_VALUE and value == "":
+            query(server, f"SET {scope} {variable} = DEFAULT")
         else:
             raise
 
@@ -120,6 +233,6 @@ def _reporting(pod: str, action: str) -> Iterator[None]:
         if not refuses_statement(error):
             raise
         # MySQL's message may repeat a confidential value.
-        log("warning-given", message=f"{pod} differs from the other members: {action} failed with error {error.errno}.")
+        log("warning-given", message=f"{pod} rejected a change with error {error.errno}: {action}.")
     else:
         log("configuration-inherited", pod=pod, action=action)

@@ -15,7 +15,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.startup import TAKEN_NAME, correction_advice, read_obstacles
 from steps.cluster.operations.repair.fence import ACCEPT, FENCE, is_fenced
-from steps.cluster.operations.repair.lockout import LOCK_TIMEOUT
+from steps.cluster.operations.repair.lockout import LOCK_TIMEOUT, stored_lockouts
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.state.activity.load import MEMBER_ACTION
 from steps.cluster.state.activity.model import MemberActivity
@@ -108,6 +108,11 @@ def lockouts(survey: Survey, cluster: Cluster) -> list[Finding]:
             seen = f"{pod} rejects the account in the Routers' Secret"
             both = disagreement_advice(cluster.namespace, cluster, "router")
             findings.append(Finding("Router Secret", CRITICAL, seen, "a new Router cannot start", advice=both))
+    if stored := stored_lockouts(cluster.mycnf):
+        seen = f"spec.mycnf turns on {join_names(stored)}"
+        settings = "; ".join(f"{name}=DEFAULT" for name in stored)
+        advice = submit("set-config", f"{seen}.", cluster=survey.cluster, settings=settings)
+        findings.append(Finding("lock-out", CRITICAL, seen, "applications cannot use a new pod", advice=[advice]))
     return findings
 
 

@@ -17,6 +17,7 @@ from steps.cluster.health.stalls.findings import judge_sessions, judge_shortages
 from steps.cluster.health.stalls.routers import check_routers
 from steps.cluster.health.storage import new_volume_advice
 from steps.cluster.model.client import Kube
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.unconfigured import unconfigured_servers
 from steps.cluster.operations.repair.failed_rejoin import failed_rejoins
 from steps.cluster.operations.repair.plan import Outsider, Request, make_plan
@@ -28,7 +29,9 @@ from steps.cluster.state.divergence import MemberComparison, compare_members
 from steps.cluster.state.facts.read_facts import read_errant
 from steps.cluster.state.login import Login, find_login
 from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
-from steps.core.advice import Advice
+from steps.core.advice import Advice, Risk
+from steps.core.submission import submit
+from steps.core.text import sentence
 from steps.orchestration.diagnosis import causes, group
 from steps.orchestration.diagnosis.deleted import recreated_cluster, unfinished_deletion
 from steps.orchestration.diagnosis.resources import read_resources
@@ -181,7 +184,7 @@ def read_session_causes(
     primary_has_room = any(each.load.is_primary and not _critical(shortages[each.pod]) for each in members)
     refusals += check_routers(kube, snapshot.routers, credentials, members if primary_has_room else [], cures)
     primaries = {each.pod for each in topology.primaries}
-    unread = [_unread(each) for each in members if each.pod in primaries and not each.is_complete]
+    unread = [_unread(each, snapshot.cluster) for each in members if each.pod in primaries and not each.is_complete]
     return SessionCauses(
         members=members,
         stalls=_critical(sessions),
@@ -195,11 +198,17 @@ def _critical(findings: Sequence[Finding]) -> list[Finding]:
     return [each for each in findings if each.severity == CRITICAL]
 
 
-def _unread(primary: MemberActivity) -> Finding:
+def _unread(primary: MemberActivity, cluster: Cluster) -> Finding:
     seen = f"the locks on the primary {primary.pod} could not all be read"
+    impact = "a stall would not be found"
+    if not primary.is_instrumented:
+        seen += ", because performance_schema is off"
+        target = {"cluster": cluster.name, "allow_outage": cluster.server_count < 3 or None}
+        cure = submit("set-config", sentence(seen), Risk.DOWNTIME, settings="performance_schema=ON", **target)
+        return Finding("sessions", WARNING, seen, impact, advice=[cure])
     action = "check the load of that server and the network to it, then run check-cluster again"
     if primary.load.may_lack_rows:
         action = "set performance_schema_max_thread_instances and performance_schema_max_metadata_locks to -1"
     elif not primary.load.shows_locks:
         action = "enable the instrument wait/lock/metadata/sql/mdl of the Performance Schema"
-    return Finding("sessions", WARNING, seen, "a stall would not be found", action)
+    return Finding("sessions", WARNING, seen, impact, action)

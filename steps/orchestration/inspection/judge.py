@@ -103,7 +103,7 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     "unread primary": _unread_primary,
     "lag": lambda inspection: servers.judge_lag(inspection.servers),
     "replicas": lambda inspection: list(inspection.replicas),
-    "settings": lambda inspection: config_drift.judge_members_settings(inspection.servers),
+    "settings": lambda inspection: config_drift.judge_members_settings(inspection.servers, inspection.mycnf),
     "components": lambda inspection: judge_components(inspection.servers),
     "configuration": _configuration,
     "pending settings": lambda inspection: config_drift.judge_pending_settings(inspection.servers),

@@ -23,7 +23,7 @@ _ADVICE = {
     22: "Read the report, and check the cluster before you repeat the run.",
     30: "Follow the advice for each finding.",
     31: "Follow the advice for each finding.",
-    40: "Check the objects that the error lists before you use the restored data.",
+    40: "The result is incomplete. Read what the error lists before you rely on it.",
     75: "A dependency stayed unavailable through all retries. Start the run again when it is back.",
 }
 """Advice for each exit code of :mod:`steps.core.errors`."""

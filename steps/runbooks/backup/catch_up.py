@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from datetime import UTC, datetime
 
 from steps.backups.binlogs.commits import read_commits
 from steps.backups.binlogs.first_commit import first_commit
 from steps.backups.binlogs.members import read_logs
 from steps.backups.dump_format.freshness import Freshness
-from steps.backups.dumping.snapshot import ServerBusy
-from steps.clients.mysql.connection import Credentials, query
+from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import ANSWER_SECONDS, executed
-from steps.cluster.state.activity.model import Owner
 from steps.cluster.state.activity.read import read_member
 from steps.cluster.state.topology import Member, Topology
 from steps.core.advice import check_cluster, offer
@@ -27,9 +25,6 @@ WAIT_SECONDS = 60.0
 FIRST_CHOICE_SECONDS = 2.0
 """Time for which only the first choice is accepted. On a busy cluster, every secondary is briefly behind."""
 _MOST_BLOCKERS = 3
-_QUEUED_COMMITS = (
-    "SELECT 1 FROM performance_schema.threads WHERE processlist_state = 'Waiting for preceding transaction to commit'"
-)
 _UNKNOWN_TIME = datetime.fromtimestamp(0, UTC)
 
 
@@ -42,17 +37,18 @@ class CatchUp:
         self._primary = topology.primary
         self._credentials = credentials
         self._causes: dict[str, str] = {}
-        self._blocked: set[str] = set()
-        self._applying_ddl: set[str] = set()
         # Read the clock first, so that the GTID set has everything up to that time.
         self._started = datetime.now(UTC).replace(microsecond=0)
         self._committed = self._executed(self._primary)
 
-    def wait_for_one(self, members: Sequence[Member], *, insist: bool) -> Member:
-        """Return the first member that has caught up, or after the timeout, the one that lacks the least.
+    def wait_for_one(self, members: Sequence[Member], *, insist: bool, may_read_primary: bool) -> Member:
+        """Return the first member that has caught up, or after the timeout, the primary.
 
         Args:
             insist: Whether to accept only the first of `members` until the timeout.
+
+        Raises:
+            StepError: None has caught up, and the primary may not be read.
         """
         for elapsed, missing in self._watch(members):
             best = min(missing, key=missing.__getitem__, default=members[0])
@@ -62,21 +58,21 @@ class CatchUp:
             is_worth_waiting = insist or elapsed < FIRST_CHOICE_SECONDS
             if not (first_choice_lags and is_worth_waiting):
                 break
-        if missing.get(best):
-            self._record_cause(best)
-        return best
-
-    def or_primary(self, member: Member, *, physical: bool) -> Member:
-        """Return the result of `wait_for_one`, or the primary if the member's applier would make the backup fail."""
-        if member.pod in self._applying_ddl:
-            obstacle = "is still applying DDL"
-        elif physical and self._has_queued_commits(member):
-            obstacle = "cannot be cloned while transactions wait to commit"
-        else:
-            return member
-        reason = f"The backup reads the primary, because no secondary has caught up and {member.pod} {obstacle}."
+        if not missing.get(best):
+            return best
+        self._record_cause(best)
+        cluster = self._topology.cluster
+        lag = (
+            f"{best.pod} lacks {counted(missing[best], 'transaction')} from before the start. {self._causes[best.pod]}"
+        )
+        if not may_read_primary:
+            raise StepError(
+                f"No backup was taken, because {lag} Try again when it has caught up, or set server=primary.",
+                advice=[check_cluster(cluster, f"{best.pod} is behind the primary.")],
+            )
+        reason = f"The backup reads the primary, because no secondary has caught up: {lag}"
         log("warning-given", message=reason)
-        offer(check_cluster(self._topology.cluster, f"{reason} {self._causes.pop(member.pod)}"))
+        offer(check_cluster(cluster, reason))
         return self._primary
 
     def wait_for_all(self, members: Sequence[Member]) -> None:
@@ -105,36 +101,6 @@ class CatchUp:
         log("warning-given", message=behind)
         return Freshness(until, behind)
 
-    @contextmanager
-    def naming_blockers(self) -> Iterator[None]:
-        """Add the blockers to a failure. DDL that waits in an applier prevents the instance lock on that member."""
-        try:
-            yield
-        except ServerBusy as error:
-            if not self._causes:
-                raise
-            causes = " ".join(self._causes.values())
-            advice = f". No backup was taken. {causes} Try again when it has caught up, or set server=primary."
-            raise ServerBusy(error.reason, advice) from error
-
-    def require_possible_clone(self, member: Member) -> None:
-        """Raise StepError if transactions are queued behind a blocked one on the member.
-
-        They are already prepared, so a clone would wait five minutes for them and then fail
-        (`Clone_Snapshot::wait_for_binlog_prepared_trx` in InnoDB).
-        """
-        if self._has_queued_commits(member):
-            raise StepError(
-                f"No backup was taken, because MySQL cannot clone {member.pod} while transactions wait to commit. "
-                f"{self._causes[member.pod]} Try again when it has caught up, or set server=primary."
-            )
-
-    def _has_queued_commits(self, member: Member) -> bool:
-        if member.pod not in self._blocked:
-            return False
-        with member.session(self._credentials) as connection:
-            return bool(query(connection, _QUEUED_COMMITS))
-
     def _watch(self, members: Sequence[Member]) -> Iterator[tuple[float, dict[Member, int]]]:
         """Yield the elapsed time and the number of transactions that each reachable member lacks."""
         is_logged = False
@@ -155,12 +121,9 @@ class CatchUp:
 
     def _record_cause(self, member: Member) -> None:
         activity = read_member(member, self._credentials)
-        if any(each.runs_ddl and each.owner is Owner.REPLICATION for each in activity.sessions.values()):
-            self._applying_ddl.add(member.pod)
         if activity.error:
             cause = f"The sessions of {member.pod} could not be read: {activity.error.rstrip('.')}."
         elif blockers := [str(each) for each in activity.applier_blockers]:
-            self._blocked.add(member.pod)
             cause = f"The applier of {member.pod} was blocked by {join_names(blockers, _MOST_BLOCKERS)}."
         else:
             cause = f"No session blocked the applier of {member.pod}."

@@ -165,8 +165,7 @@ def _wait_for_source(job: BackupJob, catch_up: CatchUp, queues: dict[str, int], 
     if job.server in ("", "secondary"):
         allowed += [member for member in secondaries if member is not first]
     # Any member other than that of the base would need a new base.
-    best = catch_up.wait_for_one(allowed, insist=first.id == base_server)
-    return best if job.server else catch_up.or_primary(best, physical=job.physical)
+    return catch_up.wait_for_one(allowed, insist=first.id == base_server, may_read_primary=not job.server)
 
 
 def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
@@ -185,8 +184,6 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
     bases = _base_finder(job)
     catch_up = CatchUp(topology, credentials)
     source = _wait_for_source(job, catch_up, queues, bases)
-    if job.physical:
-        catch_up.require_possible_clone(source)
     name = f"{topology.cluster}-{datetime.now(UTC):%Y%m%d-%H%M%S}"
     log("backup-started", backup=name, source=source.pod, role=source.role, behind=queues.get(source.id, 0))
     # On the primary, DDL that waits for a reader's table would block all queries on it. The instance lock avoids that.
@@ -239,7 +236,6 @@ def _attempt(job: BackupJob, readers: int, *, is_second: bool) -> Manifest:
         # Hold a lease on the backup. Without one, prune-backups deletes an unfinished backup after a day of no writes.
         read_lease(bucket, name, resumable=False),
         ddl_lock,
-        catch_up.naming_blockers(),
         take_snapshot(
             source.address,
             SERVER_PORT,

@@ -41,7 +41,7 @@ class BackupOptions(TargetOptions):
         type=OBJECT_NAME,
         default=None,
         help="Server to read from: a pod name, primary or secondary. The default is the secondary with the "
-        "least lag, or the primary if no secondary can be backed up.",
+        "least lag, or the primary if no secondary catches up. With any other value, such a lag fails the run.",
     )
     rate_limit: float = option_field(
         type=click.FloatRange(min=0),

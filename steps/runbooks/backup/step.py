@@ -33,7 +33,7 @@ from steps.cluster.state.topology import Topology, read_topology
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import check_cluster, offer
 from steps.core.declare import parameter, step
-from steps.core.errors import Refused, StepError, Temporary
+from steps.core.errors import Incomplete, Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.polling import poll
 from steps.core.submission import submit
@@ -78,7 +78,7 @@ class BackupOutputs:
 def backup(options: BackupOptions) -> BackupOutputs:
     """Write a consistent backup of a cluster's schemas, tables, views, stored programs and accounts to S3.
 
-    By default, it reads from the ONLINE secondary with the least lag, or from the primary if there is no secondary. The
+    By default, it reads from the ONLINE secondary with the least lag, or from the primary if none catches up. The
     backup is a dump that MySQL Shell can load, plus a tiphys.json that lists each file's size and checksum. With
     method=physical, it is an encrypted copy of the InnoDB files instead.
     """
@@ -189,10 +189,9 @@ def _readable_members(
 
 
 def _outputs(manifest: Manifest, seconds: float) -> BackupOutputs:
-    if manifest.behind:
-        offer(check_cluster(manifest.cluster, "The backup has old data, because its source was behind the primary."))
+    """Return the step's outputs. Raise Incomplete if the backup lacks commits, which the operator's dump can."""
     summary = f"Backed up {manifest.cluster} as {manifest.name}: {format_bytes(manifest.size)}. {manifest.behind}"
-    return BackupOutputs(
+    outputs = BackupOutputs(
         backup=manifest.name,
         rows=manifest.rows,
         bytes=manifest.size,
@@ -205,3 +204,8 @@ def _outputs(manifest: Manifest, seconds: float) -> BackupOutputs:
         data_age_seconds=int((datetime.now(UTC) - manifest.data_time).total_seconds()),
         summary=summary.strip(),
     )
+    if manifest.behind:
+        offer(check_cluster(manifest.cluster, "The backup has old data, because its source was behind the primary."))
+        if not manifest.diverged:
+            raise Incomplete(f"{manifest.behind} Back up again with method=tiphys.", outputs)
+    return outputs

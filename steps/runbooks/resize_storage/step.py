@@ -23,7 +23,7 @@ from steps.cluster.operations.switching import rules as switching
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.core import advice
 from steps.core.declare import option_field, parameter, step
-from steps.core.errors import Refused, StepError, Temporary, TimedOut
+from steps.core.errors import Incomplete, Refused, StepError, Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll
 from steps.core.text import DRY_RUN, wrapped
@@ -186,7 +186,12 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found]):
         if postponed:
             retry = resubmit(NAME, options, "").command(options.namespace)
             raise StepError(postponed, advice=[advice.manual(f"Correct that, and run:\n{retry}", postponed)])
-        advice.offer(*replacement_advice(self.kube, self.resource, fixed))
+        if fixed:
+            raise Incomplete(
+                f"The volumes of {', '.join(fixed)} cannot be expanded, and have kept their size. Only new volumes get "
+                f"{found.size}, so rebuild those members.",
+                advice=replacement_advice(self.kube, self.resource, fixed),
+            )
 
     def outputs(self, summary: str, found: _Found | None) -> ResizeStorageOutputs:
         assert found is not None

@@ -10,11 +10,12 @@ import mysql.connector
 
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.error_numbers import cause_number
+from steps.clients.mysql.option_file import has_value
 from steps.cluster.model.config.native_password import NATIVE_PASSWORD, native_password_setting
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.runbooks.set_config.settings import Setting
-from steps.runbooks.set_config.validate import VALUE_SQL, typed
+from steps.runbooks.set_config.validate import ALL_SQL, VALUE_SQL, typed
 
 PERSISTED_SQL = "SELECT variable_value FROM performance_schema.persisted_variables WHERE variable_name = %s"
 
@@ -87,23 +88,30 @@ def set_everywhere(
     Raises:
         SettingRejected: A member rejected a setting or stopped accepting connections. Nothing is rolled back.
     """
+    dynamic = {pod: [each for each in requested if each.name not in static] for pod, requested in settings.items()}
     for pod, requested in settings.items():
         with _rejected_by(pod):
             # In strict mode, an out-of-range number is an error instead of being adjusted.
             query(members[pod], "SET SESSION sql_mode = 'STRICT_ALL_TABLES'")
-            for setting in requested:
-                if setting.name in static:
-                    query(members[pod], f"RESET PERSIST IF EXISTS {quoted(setting.name)}")
-                    continue
-                previous = now(members[pod], setting.name)
-                _set_variable(members[pod], "GLOBAL", setting)
-                log("variable-set", pod=pod, name=setting.name, before=previous, now=now(members[pod], setting.name))
+            for name in static.intersection(setting.name for setting in requested):
+                query(members[pod], f"RESET PERSIST IF EXISTS {quoted(name)}")
+            previous = {setting.name: now(members[pod], setting.name) for setting in dynamic[pod]}
+            _set_together(members[pod], "GLOBAL", dynamic[pod])
+            for name, value in previous.items():
+                log("variable-set", pod=pod, name=name, before=value, now=now(members[pod], name))
         verify_connection(pod)
-    for pod, requested in settings.items() if persist else ():
+    for pod in settings if persist else ():
         with _rejected_by(pod):
-            for setting in requested:
-                if setting.name not in static:
-                    _set_variable(members[pod], "PERSIST", setting)
+            _set_together(members[pod], "PERSIST", dynamic[pod])
+
+
+def _set_together(connection: Connection, scope: str, settings: Sequence[Setting]) -> None:
+    """Set variables, and then once more each that another one has reset or limited."""
+    for setting in settings:
+        _set_variable(connection, scope, setting)
+    for setting in settings:
+        if not setting.is_default and not has_value(setting.name, setting.written, dict(query(connection, ALL_SQL))):
+            _set_variable(connection, scope, setting)
 
 
 @contextmanager
@@ -156,7 +164,8 @@ def restore_variables(connection: Connection, saved: Sequence[SavedVariable]) ->
     Raises:
         mysql.connector.Error: The server rejected a value or did not respond.
     """
-    for variable in reversed(saved):
+    # The second pass restores a variable that another one has reset or limited.
+    for variable in [*reversed(saved), *reversed(saved)]:
         if read_variables(connection, {variable.name: variable.dynamic}) == [variable]:
             continue
         if variable.dynamic:

@@ -39,6 +39,8 @@ class MemberSettings:
         if one.is_default:
             return one.name not in self.persisted and self.runs_with(one)
         persisted = self.persisted.get(one.name)
+        if persisted is None and one.is_only_persisted:
+            return False
         is_kept = persisted is None or has_value(one.name, one.written, {**self.settings, one.name: persisted})
         return is_kept and self.runs_with(one)
 
@@ -103,21 +105,13 @@ class Plan:
     def changed_names(self) -> list[str]:
         """Names of the settings that change, either on a member or in the stored configuration."""
         on_members = {setting.name for settings in self.missing.values() for setting in settings}
-        return sorted({*on_members, *self._stored_changes()})
+        return sorted({*on_members, *stored_changes(self.before, self.after)})
 
     def scope(self) -> list[str]:
         """Return what an approval covers."""
-        stored = [f"store {name}={value}" for name, value in self._stored_changes().items()]
+        stored = [f"store {name}={value}" for name, value in stored_changes(self.before, self.after).items()]
         applied = [f"set {each.name}={each.written} on {pod}" for pod in self.missing for each in self.missing[pod]]
         return [*stored, *applied, *restart_scope(self.restarts, len(self.states))]
-
-    def _stored_changes(self) -> dict[str, str]:
-        """Return the new value of each setting that changes in spec.mycnf or the ConfigMap."""
-        changes: dict[str, str] = {}
-        for texts in ((self.before.mycnf, self.after.mycnf), (self.before.config_map, self.after.config_map)):
-            old, new = (settings_of(text or "") for text in texts)
-            changes |= {name: new.get(name, "DEFAULT") for name in old | new if old.get(name) != new.get(name)}
-        return changes
 
     def table(self) -> str:
         """Format the current and requested values, and when they take effect, as a table of at most `WIDTH` columns."""
@@ -143,7 +137,7 @@ class Plan:
         for location, text in (("spec.mycnf", self.before.mycnf or ""), ("ConfigMap", self.before.config_map)):
             stored = settings_of(text).get(setting.name)
             is_done = (
-                stored is None if setting.is_default else stored is not None and same_value(stored, setting.written)
+                stored is not None and same_value(stored, setting.written) if setting.is_stored else stored is None
             )
             effect = "no change" if is_done else "new pods" if location == "ConfigMap" else "stored"
             groups.setdefault((NOTHING if stored is None else stored, effect), []).append(location)
@@ -152,10 +146,19 @@ class Plan:
         return [(setting.name if not n else "", kind if not n else "", *row) for n, row in enumerate(cells)]
 
 
+def stored_changes(before: StoredConfig, after: StoredConfig) -> dict[str, str]:
+    """Return the new value of each setting that changes in spec.mycnf or the ConfigMap."""
+    changes: dict[str, str] = {}
+    for texts in ((before.mycnf, after.mycnf), (before.config_map, after.config_map)):
+        old, new = (settings_of(text or "") for text in texts)
+        changes |= {name: new.get(name, "DEFAULT") for name in old | new if old.get(name) != new.get(name)}
+    return changes
+
+
 def config_with_settings(files: StoredConfig, requested: Sequence[Setting]) -> StoredConfig:
     """Return the stored configuration with the requested settings applied."""
-    values = {setting.name: setting.written for setting in requested if not setting.is_default}
-    removed = [setting.name for setting in requested if setting.is_default]
+    values = {setting.name: setting.written for setting in requested if setting.is_stored}
+    removed = [setting.name for setting in requested if not setting.is_stored]
     mycnf = _merged(files.mycnf or "", values, removed) if values or files.mycnf else files.mycnf
     return StoredConfig(mycnf, _merged(files.config_map, values, removed))
 

@@ -111,14 +111,14 @@ class _CrashWatcher:
         if not self.pod and now() - self._last > LOOK_SECONDS:
             self._last = now()
             for pod in self._kube.servers(self._cluster):
-                container = _crashed_container(pod, ENDS)
+                container = crashed_container(pod, ENDS)
                 if container and server_instance(pod).uid != self._known.get(name_of(pod)):
                     self.pod = name_of(pod)
                     self.why = f"mysqld does not start{_first_error(self._kube, self.pod, container)}"
         return f"{self.pod}: {self.why}" if self.pod else ""
 
 
-def _crashed_container(pod: Object, times: int) -> str:
+def crashed_container(pod: Object, times: int) -> str:
     return next((name for name in (INIT_CONTAINER, SERVER_CONTAINER) if crash_count(pod, name) >= times), "")
 
 
@@ -184,7 +184,7 @@ def replace_crashing(kube: Kube, snapshot: ClusterSnapshot, identities: Mapping[
 
 
 def _is_crashing(pod: Object, identities: Mapping[str, str]) -> bool:
-    return bool(_crashed_container(pod, 1)) and server_instance(pod).uid != identities.get(name_of(pod), "")
+    return bool(crashed_container(pod, 1)) and server_instance(pod).uid != identities.get(name_of(pod), "")
 
 
 def lock_lifetime(restarts: int) -> int:

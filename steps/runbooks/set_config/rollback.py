@@ -48,6 +48,11 @@ class SavedConfig:
     members: Mapping[str, tuple[SavedVariable, ...]]
     servers: Mapping[str, str]
 
+    @property
+    def is_withdrawal(self) -> bool:
+        """Whether the run only removes stored settings, because it could not read all members."""
+        return not self.members
+
     def values(self) -> dict[str, Any]:
         """Serialize the saved state for storage in the cluster lock."""
         return asdict(self)
@@ -104,7 +109,8 @@ def undo(
     remaining = _remaining_differences(kube, cluster, login, before)
     if remaining:
         raise StepError(f"The rollback is incomplete: {'; '.join(remaining)}. Run check-cluster, then set-config.")
-    changes.append(f"the previous values were restored and verified on {', '.join(sorted(before.members))}")
+    if before.members:
+        changes.append(f"the previous values were restored and verified on {', '.join(sorted(before.members))}")
     for line in changes:
         log("change-undone", what=line)
     return changes

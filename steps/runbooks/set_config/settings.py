@@ -6,14 +6,17 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from steps.clients.mysql.option_file import same_value
 from steps.cluster.model.config.settings_text import parse_settings
 from steps.cluster.model.spec.innodbcluster import RESERVED_VARIABLES
+from steps.cluster.operations.repair.lockout import SWITCHES
 from steps.core.errors import BadParameters
 
 DEFAULT = "DEFAULT"
 """The value that requests the server's built-in default."""
 _SIZE = re.compile(r"(\d+)([KMGTPE])", re.IGNORECASE)
 _UNITS = "KMGTPE"
+_BUILT_IN_ZONE = re.compile(r"SYSTEM|[+-]\d+:\d+", re.IGNORECASE)
 
 _OPERATOR_MANAGED = "the operator manages it, and its value must be either unique or identical across members"
 _MANAGED_ELSEWHERE = "it is managed by another runbook or by Group Replication"
@@ -51,7 +54,6 @@ FORBIDDEN: dict[str, str] = {
             "group_replication_enforce_update_everywhere_checks",
             "read_only",
             "super_read_only",
-            "offline_mode",
             "gtid_purged",
             "gtid_executed",
         ),
@@ -175,6 +177,16 @@ class Setting:
     is_bare: bool = False
     is_default: bool = False
 
+    @property
+    def is_only_persisted(self) -> bool:
+        """Whether it must stay out of the option file. A new server lacks the tables that define named time zones."""
+        return self.name == "time_zone" and not self.is_default and not _BUILT_IN_ZONE.fullmatch(self.written)
+
+    @property
+    def is_stored(self) -> bool:
+        """Whether the option file is to have a line for it."""
+        return not (self.is_default or self.is_only_persisted)
+
 
 def parse(text: str) -> list[Setting]:
     """Parse the `settings` parameter (see :func:`steps.cluster.model.config.settings_text.parse_settings`).
@@ -234,6 +246,10 @@ def forbidden(settings: Sequence[Setting]) -> list[str]:
             (reason for names, reason in _FORBIDDEN_PATTERNS.items() if names.fullmatch(name)), ""
         ):
             refusals.append(f"{setting.name} must not be changed here: {reason}")
+        elif setting.is_default:
+            continue
+        elif name in SWITCHES and not same_value(setting.written, "OFF"):
+            refusals.append(f"{setting.name} must not be turned on here: it locks applications out")
         elif name in ONLY and setting.written.upper() not in ONLY[name][0]:
             values, reason = ONLY[name]
             refusals.append(f"{setting.name}={setting.written}: {reason}; allowed: {', '.join(sorted(values))}")

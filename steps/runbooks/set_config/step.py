@@ -14,6 +14,7 @@ from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.model import options as shared
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config import stored as cluster_config
+from steps.cluster.model.options import resubmit
 from steps.cluster.model.spec import gitops
 from steps.cluster.operations.restarts.refusals import restart_refusals
 from steps.cluster.operations.restarts.restart import reasons_not_to_restart
@@ -22,10 +23,10 @@ from steps.cluster.operations.switching import rules as switching
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.facts.read_servers import read_server
 from steps.cluster.state.topology import server_addresses
-from steps.cluster.state.waiting import ClusterSnapshot
-from steps.core.advice import Risk
+from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
+from steps.core.advice import Risk, check_cluster
 from steps.core.declare import option_field, parameter, step
-from steps.core.errors import BadParameters, StepError, Temporary
+from steps.core.errors import BadParameters, Incomplete, StepError, Temporary
 from steps.core.log import log
 from steps.core.termination import abort_if_stopped
 from steps.core.text import DRY_RUN, counted, wrapped
@@ -37,13 +38,16 @@ from steps.runbooks.set_config.apply import (
     restore_through_open_connections,
     set_everywhere,
 )
-from steps.runbooks.set_config.plan import MemberSettings, Plan
+from steps.runbooks.set_config.plan import MemberSettings, Plan, stored_changes
 from steps.runbooks.set_config.restart import bring_back, lock_lifetime, roll
 from steps.runbooks.set_config.rollback import SavedConfig, undo
 from steps.runbooks.set_config.runbook import RUNBOOK
 from steps.runbooks.set_config.settings import Setting, forbidden, parse
-from steps.runbooks.set_config.survey import TIMEOUT, ConfigSurvey, inspect_config
+from steps.runbooks.set_config.survey import TIMEOUT, ConfigSurvey, inspect_config, read_stored
 from steps.runbooks.set_config.validate import sources_of
+from steps.runbooks.set_config.withdrawal import plan_withdrawal, restart_crashed
+
+_ONLY_WITHDRAWN = "The settings are no longer stored, but members may still have them"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -106,8 +110,18 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
         if self.interrupted:
             return frame.Plan(found=_Found(saved=SavedConfig.of(self.interrupted.previous_state)))
         reasons = reasons_not_to_restart(self.snapshot, allow_outage=True)
+        if reasons and requested and (saved := plan_withdrawal(self.kube, self.snapshot, self.credentials, requested)):
+            names = ", ".join(each.name for each in requested)
+            actions = [
+                f"remove {names} from spec.mycnf and the ConfigMap",
+                "replace the pods whose servers crash",
+                "reset the variables if all members are ONLINE then",
+            ]
+            return frame.Plan(
+                found=_Found(saved=saved), actions=actions, state=saved.values(), waits_for_move=False, risk=Risk.NONE
+            )
         try:
-            survey = self._inspect()
+            survey = self._inspect(read_stored(self.kube, self.cluster))
         except StepError:
             if not refusals(self.snapshot, self.workflow):
                 raise
@@ -137,10 +151,13 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
         """Store the settings, apply the dynamic variables, and restart servers for the static ones."""
         kube, cluster, credentials = self.kube, self.cluster, self.credentials
         assert found.saved is not None
+        if found.saved.is_withdrawal:
+            cluster_config.write(kube, cluster, found.saved.wrote, [found.saved.files])
+            return
         survey = found.survey
         if survey is None:  # The run is resumed, and a server may still be restarting.
             bring_back(kube, cluster, credentials, found.saved.servers, START_SECONDS, self.stop_reason)
-            survey = self._resumed_survey = self._inspect()
+            survey = self._resumed_survey = self._inspect(found.saved.files)
         if survey.refusals:
             raise BadParameters(f"The run cannot be resumed: {'; '.join(survey.refusals)}.")
         plan = survey.plan
@@ -165,10 +182,36 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
         _set_dynamic(kube, cluster, credentials, plan, found.saved, persist=True)
 
     def verify(self, found: _Found) -> None:
+        assert found.saved is not None
+        if found.saved.is_withdrawal:
+            return  # The files were read back when they were written.
         survey = found.survey or self._resumed_survey
         assert survey is not None
         for member in survey.plan.states:
             _read_back(self.kube, self.cluster, self.credentials, survey.plan, member.pod)
+
+    def conclude(self, found: _Found) -> None:
+        """Complete a withdrawal on the members. The removed settings must not return if that fails."""
+        assert found.saved is not None
+        if not found.saved.is_withdrawal:
+            return
+        kube, cluster, credentials = self.kube, self.cluster, self.credentials
+        self.restarted = restart_crashed(kube, cluster, credentials, self.stop_reason)
+        self.snapshot = read_settled_cluster(kube, cluster, credentials)
+        reasons = reasons_not_to_restart(self.snapshot, allow_outage=True)
+        advice = [check_cluster(cluster, "The cluster is not healthy.")] if reasons else []
+        if not reasons:
+            survey = self._inspect(found.saved.files)
+            reasons = survey.refusals or [f"{pod} needs a restart" for pod in survey.plan.restarts]
+        if reasons:
+            reason = "Once all members are ONLINE, this resets the variables on them."
+            advice.append(resubmit(RUNBOOK.name, self.options, reason, Risk.DOWNTIME))
+            raise Incomplete(f"{_ONLY_WITHDRAWN}: {'; '.join(reasons)}.", advice=advice)
+        before = _current_config(kube, cluster, credentials, survey.plan)
+        _set_dynamic(kube, cluster, credentials, survey.plan, before, persist=True)
+        for member in survey.plan.states:
+            _read_back(kube, cluster, credentials, survey.plan, member.pod)
+        self._resumed_survey = survey
 
     def roll_back(self) -> str:
         saved = SavedConfig.of(self.held.lock.previous_state)
@@ -181,15 +224,19 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
         restarted = ",".join(dict.fromkeys([*self._earlier_history.restarted, *self.restarted]))
         names = survey.plan.changed_names if survey else []
         has_failed = not (summary or self.verified)
-        if survey is None or found.saved is None or has_failed:
+        if found.saved is None or has_failed:
             return SetConfigOutputs("", len(names), restarted, summary or f"{self.cluster}: the change failed")
+        if found.saved.is_withdrawal:
+            names = sorted(stored_changes(found.saved.files, found.saved.wrote))
+        if survey:
+            summary = summary or _summary(self.cluster, survey, self.restarted, "verified on every member")
         # Compare the saved files, because an interrupted attempt may already have changed spec.mycnf.
         old, new = found.saved.files.mycnf, found.saved.wrote.mycnf
         return SetConfigOutputs(
             changed=",".join(names),
             drift=len(names),
             restarted=restarted,
-            summary=summary or _summary(self.cluster, survey, self.restarted, "verified on every member"),
+            summary=summary or "\n".join(wrapped(f"{self.cluster}: {_ONLY_WITHDRAWN}.")),
             git_change=gitops.announce(self.resource, {"mycnf": new} if new != old else {}),
         )
 
@@ -203,8 +250,8 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
             return describe_dry_run(plan.found.survey, plan.refusals, self.cluster)
         return super().describe_refusal(plan)
 
-    def _inspect(self) -> ConfigSurvey:
-        survey = inspect_config(self.kube, self.snapshot, self.credentials, self.requested)
+    def _inspect(self, files: cluster_config.StoredConfig) -> ConfigSurvey:
+        survey = inspect_config(self.kube, self.snapshot, self.credentials, self.requested, files)
         log("plan-made", cluster=self.cluster, changes=survey.plan.changed_names, restarts=survey.plan.restarts)
         return survey
 
@@ -310,7 +357,9 @@ def _read_back(kube: Kube, cluster: str, credentials: Credentials, plan: Plan, p
 
 
 def _summary(cluster: str, config_survey: ConfigSurvey, restarted: Sequence[str], outcome: str) -> str:
-    requested = ", ".join(f"{setting.name}={setting.written}" for setting in config_survey.plan.requested) or "nothing"
+    plan = config_survey.plan
+    values = {each.name: each.written for each in plan.requested} or stored_changes(plan.before, plan.after)
+    requested = ", ".join(f"{name}={value}" for name, value in values.items()) or "nothing"
     lines = wrapped(f"{cluster}: {requested}; {outcome}")
     if config_survey.plan.changed_names:
         lines += ["Before the change:", *config_survey.plan.table().splitlines()]

@@ -11,7 +11,7 @@ The checks rely on these behaviours, tested on 9.7:
 from __future__ import annotations
 
 import difflib
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import dataclass, replace
 
 import mysql.connector
@@ -90,16 +90,19 @@ class Kind:
     high: str = ""
 
 
-def check(connection: Connection, settings: Sequence[Setting]) -> list[Answer]:
+def check(connection: Connection, settings: Sequence[Setting], stored: Container[str] = ()) -> list[Answer]:
     """Validate each setting on a server without changing its global values.
 
     A dynamic variable that has no numeric range, such as one that takes a name or a list of keywords, is tested by
     setting its session value. If such a variable has no session scope, its value cannot be validated in advance.
 
+    Args:
+        stored: The names in the stored configuration. They can be removed even if the server has no such variable.
+
     Raises:
         mysql.connector.Error: The connection was lost, or the user may not set variables.
     """
-    return [_check(connection, setting) for setting in settings]
+    return [_check(connection, setting, stored) for setting in settings]
 
 
 def sources_of(connection: Connection, settings: Sequence[Setting]) -> dict[str, str]:
@@ -108,10 +111,12 @@ def sources_of(connection: Connection, settings: Sequence[Setting]) -> dict[str,
     return {name: str(rows[0][0]) for name in names if (rows := query(connection, SOURCE_SQL, [name]))}
 
 
-def _check(connection: Connection, setting: Setting) -> Answer:
+def _check(connection: Connection, setting: Setting, stored: Container[str]) -> Answer:
     if setting.name == NATIVE_PASSWORD and (option := native_password_setting(connection)):
         return Answer(setting.name, now=option[setting.name], refused=_native_password_refusal(connection, setting))
     rows = query(connection, VALUE_SQL, [setting.name])
+    if not rows and setting.is_default and setting.name in stored:
+        return Answer(setting.name)
     if not rows:
         return Answer(
             setting.name, refused=f"this server has no variable {setting.name}{_suggestion(connection, setting.name)}"
@@ -140,11 +145,11 @@ def _native_password_refusal(connection: Connection, setting: Setting) -> str:
     value = str(setting.value).upper()
     if value in ("ON", "1"):
         return ""
-    if value not in ("OFF", "0"):
+    if value not in ("OFF", "0") and not setting.is_default:
         return f"{setting.name}={setting.written}: expected ON or OFF"
     rows = query(connection, "SELECT CONCAT(user, '@', host) FROM mysql.user WHERE plugin = %s", [NATIVE_PASSWORD])
     accounts = join_names([str(name) for (name,) in rows])
-    return f"{setting.name}=OFF would lock out {accounts}; change their plugin first" if rows else ""
+    return f"{setting.name}={setting.written} would lock out {accounts}; change their plugin first" if rows else ""
 
 
 def _refusal(connection: Connection, setting: Setting) -> mysql.connector.Error | None:

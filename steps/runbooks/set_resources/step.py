@@ -31,7 +31,7 @@ from steps.cluster.state.waiting import read_cluster
 from steps.core import advice
 from steps.core.advice import Risk
 from steps.core.declare import option_field, parameter, step
-from steps.core.errors import BadParameters, StepError, Temporary
+from steps.core.errors import BadParameters, Incomplete, StepError, Temporary
 from steps.core.log import log
 from steps.core.submission import submit
 from steps.core.text import numbered, wrapped
@@ -112,7 +112,7 @@ class _Found:
 class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Found]):
     declaration = RUNBOOK
     rollout: Rollout | None = None
-    _later_warnings: Sequence[str] = ()
+    _remaining_work: Sequence[str] = ()
 
     @cached_property
     def restart_options(self) -> RestartOptions:
@@ -216,16 +216,18 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fou
             super().conclude(found)
             return
         assert self.rollout is not None
+        remaining: list[advice.Advice] = []
         if down := ", ".join(self.rollout.down):
-            self._later_warnings = [f"not ONLINE yet: {down}."]
-        if not (outdated := outdated_pods(self.kube.servers(self.cluster), update_revision(self.kube, self.cluster))):
+            remaining.append(submit("repair-cluster", f"Not ONLINE: {down}.", cluster=self.cluster, dry_run=False))
+        if outdated := outdated_pods(self.kube.servers(self.cluster), update_revision(self.kube, self.cluster)):
+            reason = f"{', '.join(map(name_of, outdated))} must still restart to get the new resources."
+            is_small = self.resource.server_count < 3
+            remaining.append(resubmit(NAME, self.options, reason, Risk.DOWNTIME, allow_outage=is_small))
+        else:
             resume_updates(self.kube, self.cluster)
-            return
-        reason = f"{', '.join(map(name_of, outdated))} must still restart to get the new resources."
-        self._later_warnings = [*self._later_warnings, reason]
-        if down:
-            advice.offer(submit("repair-cluster", f"Not ONLINE: {down}.", cluster=self.cluster, dry_run=False))
-        advice.offer(resubmit(NAME, self.options, reason, Risk.DOWNTIME, allow_outage=self.resource.server_count < 3))
+        self._remaining_work = [each.reason for each in remaining]
+        if remaining:
+            raise Incomplete(f"The new resources are stored. {' '.join(self._remaining_work)}", advice=remaining)
 
     def roll_back(self) -> str:
         return roll_back(self.kube, self.cluster, self.held.lock)
@@ -233,10 +235,12 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fou
     def outputs(self, summary: str, found: _Found | None) -> SetResourcesOutputs:
         if found is None:
             return outputs_of(self, summary, (), "")
-        warnings = [*found.warnings, *self._later_warnings]
+        warnings = [*found.warnings, *self._remaining_work]
         if summary:
             return outputs_of(self, summary, warnings, found.git_change)
         outcome = "changed and verified" if self.verified else "this change failed"
+        if self._remaining_work:
+            outcome = "this change is incomplete"
         summary = self.summary_after([f"{self.cluster}: {outcome}", *_values(found.change)])
         is_kept = self.verified or found.change.is_rescue
         return outputs_of(self, summary, warnings, found.git_change if is_kept else "")

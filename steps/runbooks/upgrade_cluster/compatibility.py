@@ -173,6 +173,7 @@ def _settings(inventory: Inventory, current: Version, target: Version) -> list[F
             "removed-setting",
             f"{name} is set in {', '.join(location)}",
             f"it was removed in {removed[name]}, and mysqld does not start with it; remove it with set-config",
+            setting=name,
         )
         for name, location in locations.items()
     ]

@@ -48,6 +48,7 @@ from steps.orchestration.frame.measured import MeasuredChange
 from steps.orchestration.measured import measured_output
 from steps.runbooks.upgrade_cluster import rehearsal
 from steps.runbooks.upgrade_cluster.compatibility import ACCEPTABLE
+from steps.runbooks.upgrade_cluster.cures import ADVISED_CONSENT, cures
 from steps.runbooks.upgrade_cluster.plan import Plan
 from steps.runbooks.upgrade_cluster.preflight import UpgradeRequest, parse_request, preflight
 from steps.runbooks.upgrade_cluster.revert import git_change, sync_refusals
@@ -175,7 +176,9 @@ def check_upgrade(options: CheckUpgradeOptions) -> CheckUpgradeOutputs:
         # A real upgrade asks for the update in Git later, because Git must not change if the backup fails.
         change = "" if plan.path.refused else git_change(resource, str(request.version))
         if plan.refusals:
-            advice = review.advice(NAME, options) or _acceptance(plan, resource, options)
+            obstacles = [each for each in plan.findings if each.stops and each.name not in request.accepted]
+            consent = review.advice(NAME, options) or _acceptance(plan, resource, options)
+            advice = [*cures(obstacles, resource), *consent]
             raise Refused.because(plan.refusals, CheckUpgradeOutputs(False, False, summary, change), advice)
         return CheckUpgradeOutputs(plan.make_backup, False, summary, change)
     approval = Approval.of_change(options)
@@ -204,9 +207,7 @@ def _with_rehearsal(kube: Kube, plan: Plan, request: UpgradeRequest, options: Ch
 
 def _acceptance(plan: Plan, cluster: Cluster, options: CheckUpgradeOptions) -> list[Advice]:
     """Return the run that passes the checks, if parameters can lift all refusals."""
-    # A rejected definition can keep a server from starting, so accepting it is never advised.
-    advisable = set(ACCEPTABLE) - {rehearsal.FINDING}
-    stopping = [each for each in plan.findings if each.stops and each.name in advisable]
+    stopping = [each for each in plan.findings if each.stops and each.name in ADVISED_CONSENT]
     lifted = {
         "allow_outage": too_few_servers(cluster.server_count),
         "make_backup": [plan.backup],
@@ -215,7 +216,8 @@ def _acceptance(plan: Plan, cluster: Cluster, options: CheckUpgradeOptions) -> l
     if set(plan.refusals).difference(map(str, stopping), *lifted.values()):
         return []
     changes = {name: True for name, reasons in lifted.items() if set(reasons) & set(plan.refusals)}
-    accept = ",".join(sorted({each.name for each in stopping})) or None
+    given = shared.accepted_findings(options.accept, [*ACCEPTABLE, *switching.SWITCH_LOSSES])
+    accept = ",".join(sorted({*given, *(each.name for each in stopping)})) or None
     reason = f"The upgrade needs your consent: {'; '.join(plan.refusals)}."
     return [resubmit(NAME, options, reason, Risk.DOWNTIME, accept=accept, **changes)]
 

@@ -77,7 +77,7 @@ def test_scheduled_backup_and_its_verification(runs, subject):
         done = platform.ended(name)
         assert done.phase == "Succeeded", platform.logs(done)
         backup = done.outputs["backup"]
-        assert acknowledged <= writes_in_dump(subject.bucket, backup) or done.outputs["behind"]
+        assert acknowledged <= writes_in_dump(subject.bucket, backup)
         assert runs.run("verify-backup", {"backup": backup}).outputs["verdict"] == "PASS"
 
 

@@ -121,8 +121,8 @@ def test_member_outside_the_group_is_restarted_first(platform: Platform, cluster
 def test_printed_command_rebuilds_a_member_with_the_new_size(platform: Platform, cluster: str) -> None:
     set_class(platform, "online", allowed=False)
     secondary, before = wait_until_healthy(platform, cluster).secondaries[0].pod, capacities(platform)
-    done = platform.succeeds("resize-storage", cluster=cluster, storage="3Gi")
-    assert capacities(platform) == before
+    done = platform.run("resize-storage", cluster=cluster, storage="3Gi")
+    assert done.phase == "Failed" and capacities(platform) == before
     [entry] = [each for each in done.next if each["parameters"]["member"] == secondary]
     assert platform.follow(entry).phase == "Succeeded"
     assert capacities(platform)[int(secondary[-1])] == "3Gi"

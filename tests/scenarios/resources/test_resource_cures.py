@@ -67,7 +67,8 @@ def test_more_memory_ends_a_crash_loop_beside_a_rollback(platform: Platform, ser
             done = platform.run("set-resources", cluster=cluster, memory="520Mi")
             assert done.phase == "Failed" and "OOMKilled" in platform.logs(done), platform.logs(done)
         else:
-            done = platform.succeeds("set-resources", cluster=cluster, memory="1040Mi")
+            done = platform.run("set-resources", cluster=cluster, memory="1040Mi")
+            assert done.phase == "Succeeded" or "is incomplete" in done.outputs["summary"], platform.logs(done)
         for entry in done.next:
             if entry.get("runbook") in ("repair-cluster", "set-resources"):
                 followed = platform.follow(entry)
@@ -87,9 +88,9 @@ def test_only_server_restarts_only_with_the_advised_acceptance(platform: Platfor
 def test_memory_is_kept_if_the_group_does_not_return_in_time(platform: Platform) -> None:
     with faults.limited_cluster(platform, "late", memory=faults.MEMORY) as cluster:
         faults.oom_crash_loop(platform, "late-1", "late-2")
-        repair, finish = platform.succeeds(
-            "set-resources", cluster=cluster, memory="1Gi", member_timeout_seconds=5
-        ).next
+        done = platform.run("set-resources", cluster=cluster, memory="1Gi", member_timeout_seconds=5)
+        assert done.phase == "Failed" and "is incomplete" in done.outputs["summary"]
+        repair, finish = done.next
         del finish["parameters"]["member-timeout-seconds"]
         for entry in (repair, finish):
             followed = platform.follow(entry)

@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.error_numbers import cause_number
+from steps.clients.mysql.option_file import same_value, settings_of
 from steps.cluster.model.operator.names import METADATA
 from steps.cluster.operations.repair.fence import ENABLE_SQL, FENCE
 from steps.core.errors import StepError
@@ -44,6 +45,12 @@ def read_lockouts(connection: Connection, variables: Mapping[str, str], write_er
     if writes and variables.get("read_only") == "ON" and not query(connection, _GROUP_ACTION):
         names += [name for name in READ_ONLY if variables.get(name) == "ON"]
     return [*names, INIT_CONNECT] if write_error == _INIT_CONNECT_FAILED and variables.get(INIT_CONNECT) else names
+
+
+def stored_lockouts(option_file: str) -> list[str]:
+    """Return the variables with which an option file locks applications out of every server that starts."""
+    settings = settings_of(option_file)
+    return [name for name in SWITCHES if not same_value(settings.get(name, "OFF"), "OFF")]
 
 
 def reset_lockouts(connection: Connection, names: Collection[str]) -> None:

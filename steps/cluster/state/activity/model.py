@@ -123,6 +123,7 @@ class MemberActivity:
         group_action: Stage of a primary switch or mode switch that has not ended, or an empty string.
         load: The member's totals. It has its defaults unless the reading was detailed.
         error: Why the member could not be read. The other fields are then empty.
+        is_instrumented: False if that is because the Performance Schema is off.
     """
 
     pod: str
@@ -130,6 +131,7 @@ class MemberActivity:
     group_action: str = ""
     load: Load = field(default_factory=Load)
     error: str = ""
+    is_instrumented: bool = True
 
     @property
     def is_complete(self) -> bool:

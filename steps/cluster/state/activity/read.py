@@ -167,7 +167,7 @@ def query_activity(connection: Connection, pod: str, *, detailed: bool = False, 
     """
     rows = _Rows(connection, detailed=detailed, values=values)
     if not rows.is_instrumented:
-        return MemberActivity(pod=pod, error="performance_schema is off")
+        return MemberActivity(pod=pod, error="performance_schema is off", is_instrumented=False)
     if detailed:
         rows.add_details()
     sessions = {thread.session: rows.session_of(thread, pod) for thread in rows.threads.values()}

@@ -9,13 +9,12 @@ import pytest
 
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.dump_format.server_schema import Selection
-from steps.backups.dumping.snapshot import ServerBusy
 from steps.backups.dumping.watchdog import read_waiters
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.state.topology import majority_topology, read_views
-from steps.core.errors import StepError
+from steps.core.errors import Incomplete, StepError
 from steps.runbooks.backup import catch_up
 from steps.runbooks.backup.operator import backup as operator_backup
 from steps.runbooks.backup.step import BackupJob, _outputs, back_up
@@ -92,65 +91,50 @@ def test_backup_waits_for_any_secondary(group, job, block, monkeypatch, physical
 
 
 @METHODS
-@pytest.mark.quick_cases("dump")
-def test_stale_backup_has_the_time_of_its_data_and_names_the_blocker(group, job, block, physical):
-    sql(group[0], "CREATE TABLE shop.orders LIKE shop.t")
+@pytest.mark.variation
+def test_backup_of_a_diverged_member_has_the_time_of_its_data(job, block, physical):
     before = now()
-    (holder,) = block(1)
+    block(1)
     after = now()
-    later = 0 if physical else 20  # The next test has a physical backup with later transactions.
-    for _ in range(later):
-        sql(group[0], "INSERT INTO shop.orders VALUES ()")
     wait_for_a_free_name()
-    manifest, seconds = back_up(replace(job, physical=physical, server="member-1"))
+    manifest, seconds = back_up(replace(job, physical=physical, server="member-1", diverged=True))
     (listed,) = (each for each in finished_backups(job.bucket) if each.name == manifest.name)
     assert before <= listed.data_time == manifest.data_time <= after
-    assert manifest.rows == 0
-    behind = _outputs(manifest, seconds).behind
-    assert f"member-1 lacked {1 + later} transaction" in behind and f"session {holder.connection_id}" in behind
+    assert "member-1 lacked 1 transaction" in _outputs(manifest, seconds).behind
+    with pytest.raises(Incomplete, match="member-1 lacked 1 transaction"):
+        _outputs(replace(manifest, diverged=False), seconds)
 
 
 @pytest.mark.variation
-def test_physical_backup_names_the_blocker_instead_of_waiting_for_queued_commits(group, job, block):
-    sql(group[0], "CREATE TABLE shop.orders LIKE shop.t")
-    (holder,) = block(1)
-    sql(group[0], *["INSERT INTO shop.orders VALUES ()"] * 20)
-    with pytest.raises(StepError, match=f"cannot clone member-1.*session {holder.connection_id}"):
-        back_up(replace(job, physical=True, server="member-1"))
+@pytest.mark.parametrize("server", ["secondary", "member-1"])
+def test_chosen_server_that_lags_fails_the_backup_with_advice_that_works(job, block, server):
+    holders = block(1, 2)
+    sessions = "|".join(str(holder.connection_id) for holder in holders)
+    with pytest.raises(StepError, match=f"lacks 1 transaction.*session ({sessions}) .*set server=primary"):
+        back_up(replace(job, server=server))
+    assert back_up(replace(job, server="primary"))[0].rows == 1
 
 
-@pytest.mark.variation
-def test_blocked_ddl_fails_a_dump_with_advice_that_works(job, block):
-    (holder,) = block(1, change="ALTER TABLE shop.t ADD n INT")
-    with pytest.raises(ServerBusy, match=f"session {holder.connection_id}.*server=primary"):
-        back_up(replace(job, server="member-1", lock_timeout=1))
-    assert not back_up(replace(job, server="primary"))[0].behind
-
-
-@METHODS
-@pytest.mark.variation
-def test_default_backup_takes_the_primary_if_no_secondary_can_be_read(group, job, block, monkeypatch, physical):
-    sql(group[0], "CREATE TABLE shop.orders LIKE shop.t")
-    holders = block(1, 2) if physical else block(1, 2, change="ALTER TABLE shop.t ADD n INT")
-    sql(group[0], *["INSERT INTO shop.orders VALUES ()"] * 20)
+@pytest.mark.parametrize(
+    ("physical", "change"),
+    [
+        (False, "INSERT INTO shop.t VALUES ()"),
+        (False, "ALTER TABLE shop.t ADD n INT"),
+        (True, "INSERT INTO shop.t VALUES ()"),
+    ],
+    ids=["rows", "ddl", "physical"],
+)
+@pytest.mark.quick_cases("rows")
+def test_default_backup_reads_the_primary_if_no_secondary_catches_up(group, job, block, monkeypatch, physical, change):
+    holders = block(1, 2, change=change)
     offered = []
     monkeypatch.setattr(catch_up, "offer", offered.append)
-    job = replace(job, physical=physical, lock_timeout=1)
-    with pytest.raises(StepError, match="set server=primary"):
-        back_up(replace(job, server="secondary"))
-    manifest, _ = back_up(job)
+    manifest, _ = back_up(replace(job, physical=physical))
     assert (manifest.pod, manifest.behind) == ("member-0", "")
     assert GtidSet.parse(manifest.gtid_executed) == GtidSet.parse(gtids(group[0]))
     [advice] = offered
     assert "reads the primary" in advice.reason
     assert any(f"session {holder.connection_id} " in advice.reason for holder in holders)
-
-
-@pytest.mark.variation
-def test_default_backup_stays_on_a_secondary_that_only_lags(job, block):
-    block(1, 2)
-    manifest, _ = back_up(job)
-    assert manifest.pod != "member-0" and manifest.behind
 
 
 @pytest.mark.variation
@@ -215,5 +199,5 @@ def test_last_applied_transaction_counts_if_the_missing_one_is_purged(group, job
     newest = sql(group[0], "FLUSH BINARY LOGS", "SHOW BINARY LOG STATUS")[0][0]
     purge = f"PURGE BINARY LOGS TO '{newest}'"
     eventually(lambda: len(sql(group[0], purge, "SHOW BINARY LOGS")) == 1)
-    manifest, _ = back_up(replace(job, server="member-1"))
+    manifest, _ = back_up(replace(job, server="member-1", diverged=True))
     assert manifest.behind and before <= manifest.data_time <= after

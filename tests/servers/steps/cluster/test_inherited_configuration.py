@@ -2,16 +2,20 @@
 
 import pytest
 
-from steps.cluster.health.config_drift import judge_components
+from steps.cluster.health.config_drift import judge_components, judge_members_settings
+from steps.cluster.health.finding import OK
 from steps.cluster.model.unconfigured import ADDED, unconfigured_annotation, unconfigured_servers
 from steps.cluster.operations.inherited_config import inherit_configuration
 from steps.cluster.operations.new_servers import configure_server
 from steps.cluster.state.facts.read_servers import PERSISTED_SQL, read_servers
 from steps.cluster.state.topology import read_topology, server_addresses
+from steps.core.caveats import take_caveats
 from tests.help.backups.binlogs import sql
 from tests.help.cluster.group_cluster import make_cluster
+from tests.help.cluster.group_kubelet import leave
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT, mysql_group
+from tests.help.waiting import eventually
 
 pytestmark = [pytest.mark.variation, pytest.mark.both_versions]
 
@@ -67,3 +71,33 @@ def test_unconfigured_primary_is_not_a_source_of_settings(own_group, kube):
         configure_server(kube, read_topology(kube, "demo"), pod, ROOT)
     assert [sql(each, "SELECT @@global.time_zone, @@partial_revokes") for each in own_group] == [[("+09:00", 1)]] * 3
     assert unconfigured_servers(kube.cluster("demo")) == {}
+
+
+def test_returning_member_ends_with_the_values_of_the_others(own_group, kube):
+    *old, back = own_group
+    sql(back, PROMOTE, f"INSTALL COMPONENT '{COMPONENT}'")
+    sql(back, "SET sql_log_bin = OFF", "INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'")
+    sql(back, "SET PERSIST sql_mode = '', time_zone = '+09:00', validate_password.length = 11, offline_mode = ON")
+    sql(back, "SET PERSIST group_replication_member_expel_timeout = 77")
+    for server in old:
+        sql(server, PROMOTE, "SET PERSIST character_set_server = latin1", "SET PERSIST collation_server = latin1_bin")
+        sql(server, "SET PERSIST innodb_io_capacity_max = 60000", "SET PERSIST innodb_io_capacity = 40000")
+    assert inherit_configuration(read_topology(kube, "demo"), "demo-2", ROOT) == []
+    servers = read_servers(server_addresses(kube.servers("demo")), ROOT, 30)
+    assert [each.severity for each in judge_members_settings(servers)] == [OK]
+    for statement in (PERSISTED_SQL, "TABLE mysql.plugin", "TABLE mysql.component", "SELECT @@offline_mode"):
+        assert sorted(sql(back, statement)) == sorted(sql(old[0], statement))
+
+
+def test_setting_that_needs_a_restart_is_named(own_group, kube):
+    back = own_group[2]
+    sql(back, "SET PERSIST_ONLY ft_min_word_len = 2")
+    leave(back)
+    back.start()
+    back.wait()
+    back.join()
+    eventually(lambda: read_topology(kube, "demo").is_whole)
+    take_caveats()
+    assert inherit_configuration(read_topology(kube, "demo"), "demo-2", ROOT) == ["ft_min_word_len"]
+    [caveat] = take_caveats()
+    assert "ft_min_word_len" in caveat.reason and "ft_min_word_len" not in dict(sql(back, PERSISTED_SQL))

@@ -20,7 +20,7 @@ from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.operations.repair.pods import FINALIZERS
 from steps.cluster.operations.restarts.down_members import wait_for_members
 from steps.core import advice
-from steps.core.errors import Refused, StepError, TimedOut
+from steps.core.errors import Incomplete, Refused, StepError, TimedOut
 from steps.orchestration.frame import change
 from steps.orchestration.rollback.step import roll_back
 from steps.runbooks.resize_storage import growth, step
@@ -179,11 +179,12 @@ def test_fraction_of_a_byte_is_rounded_up():
 
 
 def test_class_without_expansion_changes_the_template_and_advises_rebuilds(kube):
-    advice.take_offered()
     servers = Servers(kube, allowed=False)
-    outputs = servers.resize()
+    with pytest.raises(Incomplete, match="have kept their size") as raised:
+        servers.resize()
+    assert servers.lock() is None
     assert servers.sizes() == ("20Gi", "20Gi") and servers.capacities() == ["5Gi"] * 3
-    assert [each.parameters["member"] for each in advice.take_offered()] == outputs.needs_rebuild.split(",")
+    assert [each.parameters["member"] for each in raised.value.advice] == raised.value.outputs.needs_rebuild.split(",")
 
 
 def test_timeout_leaves_the_new_size_which_can_be_corrected(kube):

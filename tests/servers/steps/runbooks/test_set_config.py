@@ -10,20 +10,23 @@ from typing import Any
 import pytest
 
 from steps.clients.mysql.connection import close, query
+from steps.clients.mysql.option_file import settings_of
+from steps.cluster.health.config_drift import judge_members_settings
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.waiting_rollback import after_rebuild
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config.stored import EXTRA_KEY, StoredConfig, read
 from steps.cluster.operations.restarts import down_members
-from steps.cluster.state.topology import read_topology
-from steps.core.errors import BadParameters, Refused, StepError
+from steps.cluster.state.facts.read_servers import read_servers
+from steps.cluster.state.topology import read_topology, server_addresses
+from steps.core.errors import BadParameters, Incomplete, Refused, StepError
 from steps.orchestration.rollback import step as undo
 from steps.runbooks.set_config import step
 from steps.runbooks.set_config.apply import SettingRejected
 from steps.runbooks.set_config.step import SetConfigOutputs, set_config
 from tests.help.cluster.group_kubelet import Kubelet, leave, primary, started
 from tests.help.local.apiserver import ApiServer, object_of
-from tests.help.mysql.group import SETTINGS, Server
+from tests.help.mysql.group import ROOT, SETTINGS, Server
 from tests.help.waiting import eventually
 
 RUN = "set-config-1"
@@ -281,7 +284,11 @@ def test_drift_is_reported_and_reset_to_the_spec(pods: Pods) -> None:
     assert values_on_members(pods, "long_query_time") == [10, 10, 10]
     assert read(pods.kube, "demo") == StoredConfig(MYCNF, "[mysqld]\nlong_query_time=10\n")
     assert run(None).drift == 0
-    mycnf = {"spec": {"mycnf": f"{MYCNF}super_read_only=ON\nno_such=1\n"}}
+    for line, reason in (("no_such=1", "no variable no_such"), ("transaction_read_only=ON", "locks applications out")):
+        pods.kube.patch("innodbclusters", "demo", {"spec": {"mycnf": f"{MYCNF}{line}\n"}})
+        with pytest.raises(BadParameters, match=reason):
+            run(None)
+    mycnf = {"spec": {"mycnf": f"{MYCNF}super_read_only=ON\nloose_no_such=1\n"}}
     pods.kube.patch("innodbclusters", "demo", mycnf)
     shown = run(None, dry_run=True)
     assert shown.changed == "no_such,super_read_only", "in the ConfigMap"
@@ -376,3 +383,54 @@ def test_static_setting_restarts_only_the_members_that_lack_it(pods: Pods) -> No
     assert run("back_log=200").restarted == "", "only the persisted value needs correction"
     assert sql(pods, "demo-2", "SELECT COUNT(*) FROM performance_schema.persisted_variables") == [(1,)]
     assert started(pods) == pids
+
+
+@pytest.mark.variation
+def test_variables_that_change_each_other_are_stored_and_removed_together(pods: Pods) -> None:
+    def stored() -> dict[str, str]:
+        return {
+            name: value for name, value in settings_of(read(pods.kube, "demo").config_map).items() if "_server" in name
+        }
+
+    before = full_state(pods)
+    for contradiction in ("character_set_server=latin1", "character_set_server=DEFAULT"):
+        with pytest.raises(BadParameters, match="change each other"):
+            run(f"collation_server=utf8mb3_bin; {contradiction}")
+    german = {"character_set_server": "latin1", "collation_server": "latin1_german2_ci"}
+    for settings in ("collation_server=latin1_german2_ci", "character_set_server=latin1"):
+        run(settings)
+        assert stored() == german and values_on_members(pods, "collation_server") == ["latin1_german2_ci"] * 3
+    with pytest.raises(SettingRejected):
+        run("character_set_server=ascii; innodb_ft_server_stopword_table=no/table")
+    assert stored() == german and values_on_members(pods, "collation_server") == ["latin1_german2_ci"] * 3
+    run("character_set_server=ascii")
+    assert stored() == {"character_set_server": "ascii", "collation_server": "ascii_general_ci"}
+    run("collation_server=DEFAULT")
+    assert full_state(pods) == before
+
+
+@pytest.mark.variation
+def test_setting_is_removed_while_a_member_is_unreachable(pods: Pods) -> None:
+    before = full_state(pods)
+    run("max_connections=300; collation_server=latin1_bin")
+    away = max(set(pods.servers) - {primary(pods.kube)})
+    gone = {"podIP": "127.0.0.9", "conditions": [{"type": "Ready", "status": "False"}]}
+    pods.kube.patch("pods", away, {"status": gone}, subresource="status")
+    try:
+        with pytest.raises(Incomplete, match="no longer stored") as raised:
+            run("max_connections=DEFAULT; character_set_server=DEFAULT")
+    finally:
+        pods.report_running(away)
+    assert read(pods.kube, "demo") == FILES
+    run(raised.value.advice[-1].parameters["settings"])
+    assert full_state(pods) == before
+
+
+@pytest.mark.variation
+def test_advice_removes_a_setting_that_only_one_member_has(pods: Pods) -> None:
+    before = full_state(pods)
+    sql(pods, "demo-1", "SET PERSIST time_zone = '+09:00', wait_timeout = 77")
+    servers = read_servers(server_addresses(pods.kube.servers("demo")), ROOT, 30)
+    [finding] = judge_members_settings(servers, MYCNF)
+    run(finding.run.split("'")[1])
+    assert full_state(pods) == before

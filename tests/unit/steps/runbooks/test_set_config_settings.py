@@ -9,6 +9,7 @@ import pytest
 from steps.clients.mysql.option_file import has_value, merge_settings, settings_of
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config.stored import StoredConfig, operator_variables
+from steps.cluster.operations.repair.lockout import SWITCHES
 from steps.core.errors import BadParameters
 from steps.runbooks.set_config.plan import MemberSettings, Plan, config_as_in_spec, config_with_settings
 from steps.runbooks.set_config.settings import forbidden, parse, warnings
@@ -151,7 +152,6 @@ def test_default_keyword_removes_the_stored_setting() -> None:
     )
     assert forbidden(parse("super_read_only=DEFAULT; binlog_format=DEFAULT")) == [
         "super_read_only must not be changed here: it is managed by another runbook or by Group Replication",
-        "binlog_format=DEFAULT: Group Replication requires row-based logging; allowed: ROW",
     ]
 
 
@@ -229,3 +229,17 @@ def test_value_rounded_by_the_server_counts_as_equal() -> None:
     assert not has_value("max_allowed_packet", "100000000", {"max_allowed_packet": "99998720"})
     assert not has_value("max_connections", "300", {"max_connections": "299"})
     assert has_value("character_set_server", "utf8", {"character_set_server": "utf8mb3"})
+
+
+@pytest.mark.parametrize("name", SWITCHES)
+def test_lock_out_can_only_be_turned_off(name: str) -> None:
+    assert all(forbidden(parse(text)) for text in (name, f"{name}=ON", f"{name}=1"))
+    assert not any(forbidden(parse(text)) for text in (f"{name}=OFF", f"{name}=0", f"{name}=DEFAULT"))
+
+
+def test_named_time_zone_is_persisted_instead_of_stored() -> None:
+    offset = config_with_settings(StoredConfig(None, "[mysqld]\n"), parse("time_zone=+09:00"))
+    (zone,) = parse("time_zone=Asia/Seoul")
+    assert "+09:00" in offset.config_map and config_with_settings(offset, [zone]).config_map == "[mysqld]\n"
+    values = {"time_zone": "Asia/Seoul"}
+    assert MemberSettings("demo-0", values, values).has(zone) and not MemberSettings("demo-0", values).has(zone)
