@@ -434,3 +434,11 @@ def test_advice_removes_a_setting_that_only_one_member_has(pods: Pods) -> None:
     [finding] = judge_members_settings(servers, MYCNF)
     run(finding.run.split("'")[1])
     assert full_state(pods) == before
+
+
+@pytest.mark.variation
+@pytest.mark.both_versions
+def test_stored_option_that_is_not_a_variable_can_be_removed(pods: Pods) -> None:
+    pods.kube.patch("innodbclusters", "demo", {"spec": {"mycnf": f"{MYCNF}mysql_native_password=ON\n"}})
+    assert run("mysql_native_password=DEFAULT").changed == "mysql_native_password"
+    assert read(pods.kube, "demo") == FILES
