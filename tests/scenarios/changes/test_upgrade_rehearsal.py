@@ -44,3 +44,19 @@ def test_definition_that_the_new_series_rejects_is_refused(platform, monkeypatch
     shop.commit(f"INSERT INTO {shop.schema}.counted VALUES ()")
     log = " ".join(platform.logs(site.approve(run)).split())
     assert "no definition has changed since the approved rehearsal" in log
+
+
+def test_advice_removes_a_setting_that_the_new_series_lacks(platform, monkeypatch, request):
+    def dry_run():
+        return platform.run("upgrade-cluster", cluster="dated", version=new, dry_run=True, rehearse=False, **VALUES)
+
+    with monkeypatch.context() as patch:
+        patch.setenv(packages.SERIES, "8.4")
+        packages.ensure()
+    old, *_, new = sorted(mysql.version for mysql in packages.provided())
+    mycnf = "temptable_use_mmap=ON; mysql_native_password=ON"
+    platform.succeeds("deploy-cluster", cluster="dated", servers=1, routers=0, version=old, mycnf=mycnf)
+    request.addfinalizer(lambda: platform.kube.delete("innodbclusters", "dated"))
+    [cure] = dry_run().next
+    assert cure["runbook"] == "set-config" and platform.follow(cure).phase == "Succeeded"
+    assert dry_run().phase == "Succeeded"
