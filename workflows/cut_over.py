@@ -10,8 +10,9 @@ from workflows.building.sizes import MOVING
 
 DESCRIPTION = """\
 Compares all rows of a cluster with the server that it follows. It is a dry run unless `dry-run` is false, and then
-always waits for approval. It makes the source read-only, applies its last changes, and opens the cluster. A failure
-before the point of no return makes the source writable again. After that point, the run only goes forward.
+always waits for approval. It makes the source read-only, applies its last changes, and opens the cluster. Schemas that
+stay on the source remain writable. A failure before the point of no return makes the source writable again. After that
+point, the run only goes forward.
 """
 
 

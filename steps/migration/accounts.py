@@ -36,10 +36,10 @@ Account = tuple[str, str]
 
 PROVIDERS = (
     *("rdsadmin", "rdsrepladmin*", "rdsproxyadmin", "rds_superuser_role", "AWS_*_ACCESS", "azure_superuser"),
-    *("cloudsql*", "debian-sys-maint", "replicator", "moco-*"),
+    *("cloudsql*", "debian-sys-maint", "replicator", "moco-*", "tiphys_move_*"),
     *("sys_operator", "sys_replication", "sys_exporter", "sys_heartbeat", ""),
 )
-"""The accounts of managed services, packages, charts and operators, and anonymous accounts."""
+"""The accounts of managed services, packages, charts, operators and other moves, and anonymous accounts."""
 PERCONA = (
     "operator",
     "xtrabackup",

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 import mysql.connector
 
 from steps.backups.loading.disabled_events import alter_event, read_events
+from steps.backups.loading.read_only import set_read_only
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.primary import find_primary
 from steps.backups.restoring.stranded_servers import release_servers
@@ -25,6 +26,8 @@ from steps.core.log import log
 from steps.core.text import join_names
 from steps.migration.accounts import pairs, set_locked
 from steps.migration.channel import exclusive, open_channel
+from steps.migration.cluster_source import drop_account
+from steps.migration.fence import writable_schemas
 from steps.migration.source import SourceServer
 from steps.migration.table_locks import locking_sessions
 
@@ -37,20 +40,31 @@ SELECT IF(@@read_only, 'ON', 'OFF'), IF(@@super_read_only, 'ON', 'OFF'), COALESC
 """
 
 
-def freeze(kube: Kube, move: Move, source: Connection, run: str) -> Move:
-    """Make the source read-only, also across its restarts."""
+def freeze(kube: Kube, move: Move, source: Connection, run: str, *, by_schema: bool) -> Move:
+    """Make the source or its moved schemas read-only, also across its restarts."""
     with exclusive(source):
-        before = query(source, _READ_ONLY)[0]
-        move = update(kube, move, phase=Phase.FREEZING, run=run, read_only=before, frozen_at=time.time())
+        move = update(
+            kube,
+            move,
+            phase=Phase.FREEZING,
+            run=run,
+            by_schema=by_schema,
+            fenced=writable_schemas(source, move) if by_schema else (),
+            read_only=() if by_schema else query(source, _READ_ONLY)[0],
+            frozen_at=time.time(),
+        )
         query(source, f"SET SESSION lock_wait_timeout = {FREEZE_SECONDS}")
         try:
-            query(source, "SET PERSIST super_read_only = ON")
+            if by_schema:
+                set_read_only(source, move.fenced, is_on=True)
+            else:
+                query(source, "SET PERSIST super_read_only = ON")
         except mysql.connector.Error as error:
             if error.errno != mysql.connector.errorcode.ER_LOCK_WAIT_TIMEOUT:
                 raise
             blockers = join_names(locking_sessions(source) or ["it"])
             raise StepError(
-                "A long write or a table lock keeps the source from becoming read-only. "
+                "A long transaction or a table lock keeps the source from becoming read-only. "
                 f"Wait for {blockers} to finish, and run cut-over again."
             ) from error
     log("source-frozen", cluster=move.cluster)
@@ -58,27 +72,35 @@ def freeze(kube: Kube, move: Move, source: Connection, run: str) -> Move:
 
 
 def _unfreeze(kube: Kube, move: Move) -> str:
-    if not move.read_only:
+    if not (move.by_schema or move.read_only):
         update(kube, move, phase=Phase.FOLLOWING)
         return "The cluster stays closed. If you have made the source read-only, make it writable again."
-    read_only, super_read_only, persisted = move.read_only
     server = SourceServer.read(kube, move.secret, move.server)
     server.end_dead_sessions(kube)
     with server.session() as source, exclusive(source):
         move = update(kube, move, phase=Phase.REVERTING)
-        if persisted:
-            query(source, "SET PERSIST super_read_only = %s", [persisted])
+        if move.by_schema:
+            set_read_only(source, move.fenced, is_on=False)
         else:
-            query(source, "RESET PERSIST IF EXISTS super_read_only")
-        query(source, "SET GLOBAL super_read_only = %s, GLOBAL read_only = %s", [super_read_only, read_only])
+            _restore_settings(source, *move.read_only)
         update(kube, move, phase=Phase.FOLLOWING)
-    return f"The source is {'read-only, as before' if read_only == 'ON' else 'writable again'}, and the move continues."
+    was_read_only = not move.by_schema and move.read_only[0] == "ON"
+    return f"The source is {'read-only, as before' if was_read_only else 'writable again'}, and the move continues."
+
+
+def _restore_settings(source: Connection, read_only: str, super_read_only: str, persisted: str) -> None:
+    if persisted:
+        query(source, "SET PERSIST super_read_only = %s", [persisted])
+    else:
+        query(source, "RESET PERSIST IF EXISTS super_read_only")
+    query(source, "SET GLOBAL super_read_only = %s, GLOBAL read_only = %s", [super_read_only, read_only])
 
 
 def open_cluster(kube: Kube, move: Move, primary: Target) -> Move:
     """Remove the channel, enable the recorded events, unlock the accounts, and record the end of the move."""
     with primary.session() as connection, exclusive(connection):
         remove_channel(connection, CHANNEL)
+        set_read_only(connection, move.fenced, is_on=False)
         for event in read_events(connection):
             if (event.schema, event.name) in pairs(move.events) and event.status != "ENABLED":
                 alter_event(primary, event, "ENABLE")
@@ -87,6 +109,7 @@ def open_cluster(kube: Kube, move: Move, primary: Target) -> Move:
     downtime = round(time.time() - move.frozen_at, 3) if has_cut_over else 0
     log("cluster-opened", cluster=move.cluster)
     clear_members(kube, move, read_topology(kube, move.cluster, credentials=primary.credentials), has_ended=True)
+    drop_account(kube, move)
     return update(kube, move, phase=Phase.DONE, downtime=downtime, has_cut_over=has_cut_over)
 
 
@@ -98,7 +121,7 @@ def settle(kube: Kube, cluster: str, lock: ClusterLock | None = None) -> str:
         return ""
     if move.phase == Phase.OPENING:
         open_cluster(kube, move, find_primary(kube, cluster))
-        result = f"The cut-over was completed: {cluster} accepts writes, and the source stays read-only."
+        result = f"The cut-over was completed: {cluster} accepts writes, and {move.what_stays_read_only}."
     else:
         result = _unfreeze(kube, move)
     log("cut-over-settled", cluster=cluster, message=result)

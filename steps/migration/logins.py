@@ -9,6 +9,7 @@ from ipaddress import ip_address, ip_network
 from steps.backups.dump_format.ddl_writer import sql_account
 from steps.clients.kube.pods import has_ended
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.name_pattern import like_pattern
 from steps.cluster.model.move_record import Move
 from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
@@ -69,8 +70,7 @@ def _admits_all(host: str, addresses: Collection[str]) -> bool:
             return all(ip_address(each) in ip_network(host, strict=False) for each in addresses)
         except ValueError:
             return False
-    pattern = re.escape(host).replace("%", ".*").replace("_", ".")
-    return "%" in host and all(re.fullmatch(pattern, each) for each in addresses)
+    return "%" in host and all(map(like_pattern(host).fullmatch, addresses))
 
 
 def _unreachable(accounts: Collection[Account], move: Move) -> Blocker:

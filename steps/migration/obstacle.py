@@ -10,6 +10,7 @@ from steps.migration.blocker import ON_SOURCE, Blocker
 FUNCTIONS = "functions"
 LOGINS = "logins"
 SERVER_VARIABLES = "settings"
+STAYING_SCHEMAS = "staying-schemas"
 TIME_ZONE = "time-zone"
 """The names under which obstacles can be accepted."""
 

@@ -57,8 +57,13 @@ def can_freeze(source: Connection) -> bool:
     return bool(may_set and query(source, "SELECT @@persisted_globals_load")[0][0])
 
 
-def find_other_writers(source: Connection, accepted_users: Collection[str] = ()) -> OtherWriters:
-    """Check the source, without changing it. `accepted_users` may keep sessions that `read_only` does not bind."""
+def find_other_writers(source: Connection, accepted_users: Collection[str] = (), *, by_schema: bool) -> OtherWriters:
+    """Check the source, without changing it.
+
+    Args:
+        accepted_users: Users who may keep sessions that `read_only` does not bind.
+        by_schema: Whether the moved schemas become read-only instead of the server.
+    """
     obstacles = list(_other_servers(source))
     unchecked = []
     about_prepared = ""
@@ -85,8 +90,7 @@ def find_other_writers(source: Connection, accepted_users: Collection[str] = ())
                 f"the source has {transactions}", "commit or roll back each one that XA RECOVER lists"
             )
             obstacles.append(about_prepared)
-    is_super_read_only = query(source, "SELECT @@super_read_only")[0][0]
-    if not (is_super_read_only or can_freeze(source)) and (users := _unbound_users(source) - set(accepted_users)):
+    if not _binds_all(source, by_schema) and (users := _unbound_users(source) - set(accepted_users)):
         obstacles.append(
             f"read_only does not stop the sessions of {join_names(sorted(users))}: disconnect them, or if they do not "
             f"write, set accept-users={','.join(sorted(users))} for cut-over"
@@ -106,9 +110,16 @@ def exempt_accounts(source: Connection, accounts: Accounts, accepted_users: Coll
     return sorted(with_grantees(source, granted) & candidates)
 
 
-def exempt_obstacles(source: Connection, accounts: Accounts, accepted_users: Collection[str] = ()) -> list[Obstacle]:
+def _binds_all(source: Connection, by_schema: bool) -> bool:
+    """Return whether the cut-over will also stop the writes of administrators."""
+    return by_schema or can_freeze(source) or bool(query(source, "SELECT @@super_read_only")[0][0])
+
+
+def exempt_obstacles(
+    source: Connection, accounts: Accounts, accepted_users: Collection[str] = (), *, by_schema: bool
+) -> list[Obstacle]:
     """Return an obstacle if plain read_only would not be enough. Once that is set, the applications cannot write."""
-    if can_freeze(source) or query(source, "SELECT @@super_read_only")[0][0]:
+    if _binds_all(source, by_schema):
         return []
     if not (exempt := exempt_accounts(source, accounts, accepted_users)):
         return []

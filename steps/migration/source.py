@@ -27,6 +27,9 @@ from steps.migration.source_trust import ChannelTrust, SourceAuthority, SourceFi
 
 COUNTER = re.compile(r"^(\).*?) AUTO_INCREMENT=(\d+)", re.MULTILINE)
 DDL_ATTEMPTS = 5
+PRIVILEGES = ("SELECT", "SHOW VIEW", "TRIGGER", "EVENT", "PROCESS", "REPLICATION SLAVE", "REPLICATION CLIENT")
+MAX_PASSWORD_BYTES = 32
+"""The limit of a replication channel."""
 T = TypeVar("T")
 
 _REPLICA = """
@@ -62,13 +65,19 @@ class Schemas(Selection):
 
 @dataclass(frozen=True)
 class SourceServer:
-    """A source. If `server` is set, only the server with that UUID is accepted at its address."""
+    """A source.
+
+    Attributes:
+        server: If it is set, only the server with that UUID is accepted at the address.
+        cluster: The source's InnoDBCluster, if `credentials` are those of its administrator instead of the Secret's.
+    """
 
     secret: str
     host: str
     port: int
     credentials: Credentials
     server: str = ""
+    cluster: str = ""
 
     @classmethod
     def read(cls, kube: Kube, secret: str, server: str = "") -> SourceServer:

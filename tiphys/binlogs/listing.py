@@ -39,12 +39,15 @@ def list_document(shortlist: Shortlist, window: Window) -> dict[str, Any]:
 
 
 def transaction_values(summary: Summary) -> dict[str, Any]:
+    commit = str(summary.xa_commit) if summary.xa_commit else None
+    xa = {"xaCommit": commit} if summary.is_prepared_part else {}
     return {
         "time": iso(summary.committed),
         "gtid": str(summary.gtid),
         "history": summary.history,
         "changes": [{**_change_values(change), "rows": rows} for change, rows in summary.changes.items()],
         "statement": summary.statement or None,
+        **xa,
     }
 
 
@@ -105,6 +108,10 @@ def change_lines(summary: Summary, shortlist: Shortlist | None = None) -> Iterat
             yield from wrap(f"{kind} {name}", "    ")
     if not summary.changes:
         yield "    no changes"
+    if summary.xa_commit:
+        yield from wrap(f"XA COMMIT: {summary.xa_commit}", "    ")
+    elif summary.is_prepared_part:
+        yield "    XA PREPARE: it has an effect only if it was committed later"
 
 
 def _transaction_lines(summary: Summary, window: Window, shortlist: Shortlist) -> Iterator[str]:

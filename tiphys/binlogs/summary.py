@@ -8,8 +8,8 @@ from datetime import datetime
 from typing import NamedTuple, Protocol
 
 from steps.backups.binlogs.statements.query_event import read_query
+from steps.backups.binlogs.two_phase import Part, Phase
 from steps.clients.mysql.binlog.events import HEADER, QUERY, BinlogReader, Event, Transaction, packed_integer
-from steps.clients.mysql.binlog.payload import plain_events
 from steps.clients.mysql.binlog.row_images import may_cascade_unlogged, read_rows
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, TableMap, count_rows, read_table_map
 from steps.clients.mysql.gtid import Gtid
@@ -39,6 +39,8 @@ class Summary:
         incomplete: Whether a row image lacks columns.
         updated: For each updated table, the positions of the columns that changed in its first row.
         cascading: The changes for which the server would not have logged a cascade to child rows.
+        xa: Its role in an XA transaction, if it has one.
+        xa_commit: The XA COMMIT of a prepared part, if a search has found it.
     """
 
     gtid: Gtid
@@ -50,6 +52,12 @@ class Summary:
     incomplete: bool = False
     updated: dict[Change, tuple[int, ...]] = field(default_factory=dict)
     cascading: set[Change] = field(default_factory=set)
+    xa: Part | None = None
+    xa_commit: Gtid | None = None
+
+    @property
+    def is_prepared_part(self) -> bool:
+        return self.xa is not None and self.xa.phase == Phase.PREPARE
 
 
 class RowConsumer(Protocol):
@@ -67,7 +75,9 @@ def summarize(
     summary, checksum_bytes = Summary(transaction.gtid, transaction.committed, history), reader.checksum_bytes
     tables: dict[bytes, tuple[Event, TableMap]] = {}
     encoding = "utf-8"
-    for event in plain_events(transaction.events, checksum_bytes):
+    part = Part(transaction.events, checksum_bytes)
+    summary.xa = None if part.phase == Phase.ORDINARY else part
+    for event in part.events:
         code = event.type
         if code == TABLE_MAP:
             tables[event.data[TABLE_ID]] = event, read_table_map(event, checksum_bytes)

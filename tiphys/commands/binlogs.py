@@ -145,6 +145,7 @@ def list_transactions(
     from tiphys.binlogs.listing import list_document, list_lines, restore_lines
     from tiphys.binlogs.live import LiveServer
     from tiphys.binlogs.matches import Matches
+    from tiphys.binlogs.outcomes import Hits, Outcomes
     from tiphys.binlogs.remedies import Remedy, archive_note, remedies, shell_word, submit_words
     from tiphys.binlogs.screening import screen_for
     from tiphys.binlogs.shortlist import Shortlist
@@ -164,17 +165,23 @@ def list_transactions(
         window = parse_window(sources.end, now=None, **period)
         shortlist = Shortlist(limit, window.focus, tables, parse_kinds(kinds), unusual)
 
-        def add(summary: Summary) -> None:
+        def count(summary: Summary, hits: Hits) -> None:
             cascading.update(summary.cascading)
+            if shortlist.add(summary, hits):
+                matches.add(summary)
+
+        outcomes = Outcomes(count)
+
+        def add(summary: Summary) -> None:
             hits = rows.hits if keys or columns else None
             if keys and not columns and summary.damaged:
                 # TRUNCATE and DROP match any `--key`, because they remove all rows without logging row events.
                 hits = rows.hits | {change for change in summary.changes if change.kind in ("truncate", "drop")}
-            if shortlist.add(summary, hits):
-                matches.add(summary)
+            outcomes.add(summary, hits)
 
         screen = screen_for(rows.wanted, shortlist, cascading) if tables or kinds else None
         warnings = sources.search(window, add, rows if keys or columns else None, screen)
+        outcomes.finish()
     _require_columns(rows)
     shown, options = shortlist.result()[0], _submit_options(cluster, location)
     warnings += sources.cascades.about_shown(shown)

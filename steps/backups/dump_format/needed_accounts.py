@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable
 
 from steps.backups.dump_format.columns import as_text
 from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.name_pattern import like_pattern
 
 _ROLES = "SELECT CONCAT(from_user, '@', from_host), CONCAT(to_user, '@', to_host) FROM mysql.role_edges"
 _DEFINERS = " UNION ".join(
@@ -24,7 +24,6 @@ _GLOBAL = """
 SELECT DISTINCT REPLACE(SUBSTRING(grantee, 2, CHAR_LENGTH(grantee) - 2), '''@''', '@')
 FROM information_schema.user_privileges WHERE privilege_type <> 'USAGE'
 """
-_WILDCARDS = {"%": ".*", "_": "."}
 
 
 def needed_accounts(connection: Connection, schemas: Collection[str], *, with_global: bool = False) -> set[str]:
@@ -46,9 +45,7 @@ def needed_accounts(connection: Connection, schemas: Collection[str], *, with_gl
 
 
 def _matches_any(pattern: str, schemas: set[str]) -> bool:
-    parts = re.findall(r"\\?.", pattern, re.DOTALL)
-    expression = "".join(_WILDCARDS.get(part) or re.escape(part[-1]) for part in parts)
-    return pattern in schemas or any(map(re.compile(expression, re.DOTALL).fullmatch, schemas))
+    return pattern in schemas or any(map(like_pattern(pattern).fullmatch, schemas))
 
 
 def read_definers(connection: Connection, schemas: Collection[str] | None = None) -> set[str]:

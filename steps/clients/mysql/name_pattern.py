@@ -10,6 +10,7 @@ from fnmatch import fnmatchcase
 
 from steps.core.parameters import Text
 
+_LIKE_WILDCARDS = {"%": ".*", "_": "."}
 _LIST = re.compile(r"(?:`[^`]*`|[^,`])+")
 _QUOTED = re.compile(r"(?P<schema>(?:`[^`]*`)+|[^.`]+)(?:\.(?P<table>.+))?", re.DOTALL)
 _NON_ASCII = r"\u00a1-\ud7ff\ue000-\uffff"
@@ -95,6 +96,12 @@ class NamePattern:
                 for pattern, table_pattern in self.readings
             )
         )
+
+
+def like_pattern(pattern: str) -> re.Pattern[str]:
+    """Translate a pattern of LIKE, as in an account's host or the schema of a grant. Use it with `fullmatch`."""
+    parts = re.findall(r"\\?.", pattern, re.DOTALL)
+    return re.compile("".join(_LIKE_WILDCARDS.get(part) or re.escape(part[-1]) for part in parts), re.DOTALL)
 
 
 def split_name(name: str) -> tuple[str, str]:

@@ -9,12 +9,12 @@ from steps.core.log import log
 def read_prepared(connection: Connection) -> list[str]:
     """Return the XIDs of a server's prepared transactions, in the syntax of XA COMMIT and XA ROLLBACK."""
     return sorted(
-        _xid(format_id, length, bytes.fromhex(str(data).removeprefix("0x")))
+        format_xid(format_id, length, bytes.fromhex(str(data).removeprefix("0x")))
         for format_id, length, _, data in query(connection, "XA RECOVER CONVERT XID")
     )
 
 
-def _xid(format_id: int, gtrid_length: int, data: bytes) -> str:
+def format_xid(format_id: int, gtrid_length: int, data: bytes) -> str:
     gtrid, bqual = data[:gtrid_length], data[gtrid_length:]
     if not bqual and format_id == 1:
         return _literal(gtrid)

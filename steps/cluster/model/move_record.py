@@ -38,6 +38,7 @@ class Move:
         uid: The InnoDBCluster's UID. A copy of the resource ignores the record.
         id: A UUID for this copy of the data, under which the cluster numbers transactions that have no GTID.
         login: The account in `secret`, quoted for SQL.
+        source_cluster: The InnoDBCluster that is the source, if the move has created its own account and Secret.
         server: The source's UUID.
         skips_start: Whether skip_replica_start was persisted before the move.
         file: With `offset`, a position in the source's binary log up to which the cluster has applied everything.
@@ -47,6 +48,8 @@ class Move:
         events: Schema and name of the events that the cut-over enables.
         read_only: The source's read_only, super_read_only and persisted super_read_only before the cut-over. It is
             empty if a person must make the source read-only.
+        by_schema: Whether the cut-over makes only the moved schemas read-only. `read_only` is then empty.
+        fenced: The schemas that the latest such cut-over has made read-only. The others were so already.
         run: The workflow that has started the copy or the cut-over, or has finished the move.
         frozen_at: Unix time from which the source has accepted no writes.
         downtime: Seconds from then until the cluster was opened.
@@ -63,6 +66,7 @@ class Move:
     login: str
     server: str
     has_gtids: bool
+    source_cluster: str = ""
     include: Sequence[str] = ()
     exclude: Sequence[str] = ()
     skips_start: bool = False
@@ -74,6 +78,8 @@ class Move:
     unlock: Sequence[Sequence[str]] = ()
     events: Sequence[Sequence[str]] = ()
     read_only: Sequence[str] = ()
+    by_schema: bool = False
+    fenced: Sequence[str] = ()
     run: str = ""
     frozen_at: float = 0
     downtime: float = 0
@@ -92,6 +98,10 @@ class Move:
     def is_cutting_over(self) -> bool:
         return self.phase in (Phase.FREEZING, Phase.REVERTING, Phase.OPENING)
 
+    @property
+    def what_stays_read_only(self) -> str:
+        return "the moved schemas stay read-only on the source" if self.by_schema else "the source stays read-only"
+
     def advice(self, reason: str) -> Advice:
         """Return the advice to continue the move."""
         if self.is_cutting_over:
@@ -102,14 +112,12 @@ class Move:
         action, sql = "As an administrator of the source, run", f"DROP USER {self.login};"
         if self.read_only:  # read_only stays on meanwhile.
             sql = f"SET GLOBAL super_read_only = OFF;\n{sql}\nSET GLOBAL super_read_only = ON;"
-        elif self.has_cut_over:
+        elif self.has_cut_over and not self.by_schema:
             action = "After the last application has left the source, delete it, or make it writable and run"
-        return [
-            manual(f"{action}:\n{sql}", "The move no longer needs its account."),
-            manual(
-                f"Delete it:\nkubectl delete secret {self.secret} -n {namespace}", "Its Secret is no longer needed."
-            ),
-        ]
+        account = manual(f"{action}:\n{sql}", "The move no longer needs its account.")
+        command = f"kubectl delete secret {self.secret} -n {namespace}"
+        secret = manual(f"Delete it:\n{command}", "Its Secret is no longer needed.")
+        return [secret] if self.source_cluster else [account, secret]
 
     def start_over(self) -> Advice:
         reason = "Copy the source again. This deletes the cluster's copy, with any changes that were made only there."

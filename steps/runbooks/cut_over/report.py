@@ -15,7 +15,7 @@ from steps.core.outputs import outputs_folder
 from steps.core.report.page import render
 from steps.core.report.verdict import MARKS, Outcome
 from steps.core.submission import form_link, submit
-from steps.core.text import wrapped
+from steps.core.text import sentence, wrapped
 
 
 @dataclass(frozen=True)
@@ -34,7 +34,7 @@ def report(move: Move, namespace: str, details: Sequence[str] = (), failure: str
     address = f"{move.cluster}.{namespace}.svc:{ROUTER_RW_PORT}"
     result = f"{move.cluster} accepts writes at {address}, after {move.downtime:.1f} s without writes."
     advice = [
-        manual(f"Connect the applications to {address}.", "The source stays read-only."),
+        manual(f"Connect the applications to {address}.", sentence(move.what_stays_read_only)),
         submit("backup", "Earlier backups have locked accounts and disabled events.", cluster=move.cluster),
         *move.remove_access(namespace),
     ]

@@ -30,7 +30,7 @@ from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import poll
 from steps.core.termination import fail_on_sigterm
-from steps.core.text import wrapped
+from steps.core.text import join_names, wrapped
 from steps.core.threads import map_in_threads
 from steps.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
 from steps.migration.behavior import Behavior
@@ -38,8 +38,9 @@ from steps.migration.blocker import Blocker
 from steps.migration.channel import Channel, open_channel
 from steps.migration.definitions import differences_of
 from steps.migration.ending import freeze, open_cluster, settle
+from steps.migration.fence import Fence, choose_fence, writable_schemas
 from steps.migration.logins import login_blockers
-from steps.migration.obstacle import FUNCTIONS, LOGINS, SERVER_VARIABLES, TIME_ZONE, cures
+from steps.migration.obstacle import FUNCTIONS, LOGINS, SERVER_VARIABLES, STAYING_SCHEMAS, TIME_ZONE, cures
 from steps.migration.other_writers import can_freeze, exempt_obstacles, find_other_writers
 from steps.migration.source import COUNTER, Schemas, SourceServer, read_position
 from steps.migration.table_cures import unfit_table
@@ -53,7 +54,7 @@ from steps.runbooks.cut_over.runbook import RUNBOOK
 QUIET_SECONDS = 2
 """Time for which a source without super_read_only must log no write, because its administrators still can."""
 MISSING_MEMBERS = "missing-members"
-_ACCEPTABLE = (MISSING_MEMBERS, LOGINS, SERVER_VARIABLES, FUNCTIONS, TIME_ZONE)
+_ACCEPTABLE = (MISSING_MEMBERS, LOGINS, SERVER_VARIABLES, FUNCTIONS, TIME_ZONE, STAYING_SCHEMAS)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -135,6 +136,7 @@ class _Found:
 
     move: Move
     accounts: Accounts = field(default_factory=Accounts)
+    fence: Fence = field(default_factory=Fence)
     instruction: str = ""
     since: str = ""
     comparison: str = ""
@@ -192,14 +194,16 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
             return Plan(refusals=[str(error).rstrip(".")], advice=error.advice)
         with self.source.session() as source:
             accounts = choose_accounts(source, channel.connection, found.move)
-            others = find_other_writers(source, self.options.accepted_users)
-            blockers = [*blockers, *login_blockers(source, accounts, found.move, self.snapshot)]
+            fence = choose_fence(source, found.move)
+            others = find_other_writers(source, self.options.accepted_users, by_schema=fence.by_schema)
+            blockers = [*blockers, *fence.blockers, *login_blockers(source, accounts, found.move, self.snapshot)]
             blockers += self._behavior_blockers(source, found.move)
-            exempt = exempt_obstacles(source, accounts, self.options.accepted_users)
+            exempt = exempt_obstacles(source, accounts, self.options.accepted_users, by_schema=fence.by_schema)
             refusals = [*accounts.obstacles, *others.obstacles, *exempt]
-            instruction = self._instruction(source)
+            instruction = "" if fence.by_schema else self._instruction(source)
         unaccepted, accepted = self._split_blockers(blockers)
-        found = replace(found, accounts=accounts, instruction=instruction, accepted=[*accepted, *others.unchecked])
+        accepted += others.unchecked
+        found = replace(found, accounts=accounts, fence=fence, instruction=instruction, accepted=accepted)
         warnings = list(filter(None, [instruction, *others.unchecked, *accounts.describe()]))
         if refusals or unaccepted:
             return Plan(refusals=refusals, blockers=blockers, warnings=warnings, advice=cures(refusals))
@@ -245,6 +249,10 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
     def _actions(self, found: _Found) -> list[str]:
         if found.instruction:
             first = f"wait until you make {self.source} read-only"
+        elif found.fence.by_schema:
+            first = f"make the moved schemas read-only on {self.source}, also across its restarts"
+            if found.fence.staying:
+                first += f", and keep {join_names(found.fence.staying)} writable"
         else:
             first = f"make {self.source} read-only, also across its restarts"
         return [
@@ -294,7 +302,7 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
             raise StepError("A client has changed the cluster's copy since the comparison.")
         with self.source.session() as source:
             if not is_frozen_by_person:
-                move = freeze(self.kube, move, source, self.workflow)
+                move = freeze(self.kube, move, source, self.workflow, by_schema=found.fence.by_schema)
             return self._complete_copy(found, move, source, channel)
 
     def _wait_for_table_locks(self, channel: Channel) -> None:
@@ -310,9 +318,9 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         target = channel.connection
         schemas = Schemas.of(move)
         # This also waits briefly for XA transactions, which can commit on a read-only server.
-        writes.require_no_other_writers(source, self.options.accepted_users)
+        writes.require_no_other_writers(source, self.options.accepted_users, by_schema=move.by_schema)
         last = read_position(source)
-        binds_administrators = query(source, "SELECT @@super_read_only")[0][0]
+        binds_administrators = move.by_schema or query(source, "SELECT @@super_read_only")[0][0]
         # The quiet period starts now, so that the work below counts toward it.
         quiet_period = poll(0 if binds_administrators else QUIET_SECONDS, interval=0.5)
         if not channel.wait_for(last, self.options.max_lag_seconds):
@@ -328,15 +336,20 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
             move = copy_accounts(self.kube, move, self.primary, accounts)
         self._copied_accounts = accounts
         for _ in quiet_period:
-            writes.require_no_writes(self.source, source, schemas, last)
-        if not writes.is_read_only(source, accounts, self.options.accepted_users):
+            writes.require_no_writes(self.source, source, move, last)
+        if not self._is_still_frozen(source, move, accounts):
             raise StepError("Someone has made the source writable again. If it has an operator, pause that.")
         events = sorted(event for event in theirs.enabled_events if schemas.schema(event[0]))
         # The point of no return: after this record, a retry or a rollback opens the cluster.
         return update(self.kube, move, phase=Phase.OPENING, events=events)
 
+    def _is_still_frozen(self, source: Connection, move: Move, accounts: Accounts) -> bool:
+        if move.by_schema:
+            return not writable_schemas(source, move)
+        return writes.is_read_only(source, accounts, self.options.accepted_users)
+
     def _wait_for_person(self, found: _Found, move: Move, channel: Channel) -> Move:
-        move = update(self.kube, move, phase=Phase.FREEZING, run=self.workflow, read_only=())
+        move = update(self.kube, move, phase=Phase.FREEZING, run=self.workflow, read_only=(), by_schema=False)
         log("read-only-awaited", missing=f"make {self.source} read-only now", message=found.instruction)
         writable_at = time.time()
         for _ in poll(self.options.wait_seconds, interval=0.25):

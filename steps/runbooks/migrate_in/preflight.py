@@ -15,16 +15,15 @@ from steps.clients.mysql.name_pattern import suggestion
 from steps.cluster.health.storage import resize_advice
 from steps.cluster.state.facts.values import Volume
 from steps.core.advice import Advice
+from steps.core.submission import submit
 from steps.core.text import format_bytes, join_names
 from steps.migration.channel import ANONYMOUS_MODES
 from steps.migration.obstacle import Obstacle
 from steps.migration.provider import is_azure, setting_obstacle
-from steps.migration.source import Schemas, SourceServer, is_replica, read_privileges
+from steps.migration.source import MAX_PASSWORD_BYTES, PRIVILEGES, Schemas, SourceServer, is_replica, read_privileges
 from steps.migration.table_cures import unfit_table
 
-PRIVILEGES = ("SELECT", "SHOW VIEW", "TRIGGER", "EVENT", "PROCESS", "REPLICATION SLAVE", "REPLICATION CLIENT")
 OLDEST = (8, 0, 21)
-MAX_PASSWORD_BYTES = 32
 BYTES_PER_HOUR = 5 * 2**30
 """A low estimate of the copy's speed. The source must keep its binlogs for the whole copy, and for at least a day."""
 UNSUPPORTED = "Tiphys cannot follow MariaDB, or MySQL before 8.0.21: make a dump, and load it with tiphys import"
@@ -80,7 +79,7 @@ class Preflight:
             if self.theirs.get(name) != self.ours.get(name):
                 yield f"the source has {name}={self.theirs.get(name)}: deploy a new cluster with that in its mycnf"
 
-    def replication(self, server_ids: Sequence[str]) -> Iterator[str]:
+    def replication(self, cluster: str, server_ids: Sequence[str]) -> Iterator[str]:
         theirs = self.theirs
         if theirs["binlog_format"] != "ROW":
             seen = f"binlog_format is {theirs['binlog_format']}, and the clients must reconnect after it is changed"
@@ -89,9 +88,11 @@ class Preflight:
             yield setting_obstacle(
                 theirs, f"the source has gtid_mode={theirs['gtid_mode']}", "gtid_mode", "OFF_PERMISSIVE"
             )
-        if theirs["server_id"] in ("0", *server_ids):
-            yield f"the source's server_id {theirs['server_id']} is 0 or that of a member: change it"
-        if len(self.server.credentials.password.encode()) > MAX_PASSWORD_BYTES:
+        if theirs["server_id"] == "0":
+            yield setting_obstacle(theirs, "the source has server_id=0", "server_id", 1)
+        elif theirs["server_id"] in server_ids:
+            yield _same_server_id(cluster, theirs["server_id"])
+        if not self.server.cluster and len(self.server.credentials.password.encode()) > MAX_PASSWORD_BYTES:
             yield f"replication accepts a password of at most {MAX_PASSWORD_BYTES} bytes: set a shorter one"
         hours = max(24, self.size // BYTES_PER_HOUR)
         seconds = int(theirs["binlog_expire_logs_seconds"]) or 86400 * int(theirs.get("expire_logs_days", 0))
@@ -144,6 +145,15 @@ class Preflight:
     def warnings(self) -> Iterator[str]:
         if release_of(self.version) < (8, 4) < release_of(self.ours["version"]):
             yield "Oracle does not support replication from MySQL 8.0 to 9. Prefer a cluster of 8.4."
+
+
+def _same_server_id(cluster: str, server_id: str) -> Obstacle:
+    """The operator fixes a cluster's IDs when it is created. The target of a move is empty, so it can be replaced."""
+    seen = f"the source and a member of {cluster} both have the server_id {server_id}"
+    name = f"{cluster[:24].rstrip('-')}-new"
+    why = f"A new cluster gets its own server IDs. Add the options with which {cluster} was deployed, and move into it."
+    cure = f"deploy a cluster with another name, such as {name}, and move into that one"
+    return Obstacle.of(seen, cure, submit("deploy-cluster", why, cluster=name))
 
 
 def _stored_bytes(connection: Connection, schemas: Schemas) -> int:

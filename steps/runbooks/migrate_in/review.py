@@ -16,6 +16,7 @@ from steps.core.submission import submit
 from steps.core.text import join_names
 from steps.migration.accounts import Accounts
 from steps.migration.behavior import Behavior
+from steps.migration.fence import choose_fence
 from steps.migration.logins import login_blockers
 from steps.migration.obstacle import Obstacle
 from steps.migration.other_writers import exempt_obstacles, find_other_writers
@@ -85,10 +86,12 @@ class Review:
         self.later_cures += [each for each in cures if self.follows or each.runbook != RUNBOOK.name]
 
     def check_other_writers(self) -> None:
-        others = find_other_writers(self.source)
+        fence = choose_fence(self.source, self.move)
+        others = find_other_writers(self.source, by_schema=fence.by_schema)
         # The copy would lack a prepared transaction, and its commit would then stop the channel.
         if others.prepared and self.is_new:
             self.refusals.append(others.prepared)
         later = [each for each in others.obstacles if each not in self.refusals]
-        later += exempt_obstacles(self.source, self.accounts)
+        later += exempt_obstacles(self.source, self.accounts, by_schema=fence.by_schema)
+        later += [blocker.text for blocker in fence.blockers]
         self.warnings += [*(f"cut-over will refuse while {each}." for each in later), *others.unchecked]

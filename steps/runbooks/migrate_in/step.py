@@ -39,6 +39,7 @@ from steps.core.termination import fail_on_sigterm
 from steps.core.text import counted, format_bytes, join_names, wrapped
 from steps.migration.accounts import Accounts, choose_accounts, copy_accounts
 from steps.migration.channel import exclusive, open_channel
+from steps.migration.cluster_source import administrator_of, create_account, login_of
 from steps.migration.ending import clear_members, open_cluster
 from steps.migration.logins import HOST_MAP, parse_host_map
 from steps.migration.obstacle import FUNCTIONS, TIME_ZONE, cures
@@ -61,7 +62,12 @@ class MigrateInOptions(shared.RunOptions):
     source: str | None = option_field(
         type=OBJECT_NAME,
         default=None,
-        help="Secret with the source's host, port, user, password and optionally ca.crt. Required to start a move.",
+        help="Secret with the source's host, port, user, password and optionally ca.crt.",
+    )
+    from_cluster: str | None = option_field(
+        type=OBJECT_NAME,
+        default=None,
+        help="InnoDBCluster in this namespace to move from, instead of source. The run creates its own account there.",
     )
     include: str | None = option_field(
         type=SCHEMAS, default=None, help="Schemas to move, separated by commas; * and ? are wildcards. Default: all."
@@ -177,10 +183,7 @@ class Follow(MoveChange):
         if ended and ended.run == self.workflow:  # This is a retry of a run with follow=false.
             return Plan(found=_Found(move=ended), nothing_to_do="The copy is complete.")
         shared.accepted_findings(self.options.accept, _ACCEPTABLE)
-        secret = self.options.source or (move.secret if move else "")
-        if not secret:
-            raise BadParameters("Set source to the name of a Secret with host, port, user and password.")
-        server = SourceServer.read(self.kube, secret)
+        server = self._source(move)
         if not self.options.dry_run:
             server.end_dead_sessions(self.kube)
         try:
@@ -191,6 +194,20 @@ class Follow(MoveChange):
             if cause_number(error) in _FOREIGN_SERVER:
                 return Plan(refusals=[UNSUPPORTED])
             raise
+
+    def _source(self, move: Move | None) -> SourceServer:
+        """Return the source that the options name, or else that of the unfinished move."""
+        if self.options.from_cluster:
+            return administrator_of(self.kube, self.options.from_cluster, self.resource)
+        secret = self.options.source or (move.secret if move else "")
+        if move and move.source_cluster and secret == move.secret:
+            return administrator_of(self.kube, move.source_cluster, self.resource)
+        if not secret:
+            raise BadParameters("Set source to a Secret with host, port, user and password, or set from-cluster.")
+        return SourceServer.read(self.kube, secret)
+
+    def _login(self, check: Preflight) -> str:
+        return login_of(self.resource.uid) if check.server.cluster else check.login
 
     def _schemas(self, move: Move | None) -> Schemas:
         """Return the schemas that the options select, or else those of the unfinished move."""
@@ -204,7 +221,7 @@ class Follow(MoveChange):
         return not has_snapshot or (self.options.start_over and not is_retry)
 
     def _plan_checked(self, check: Preflight, target: Connection, previous: Move | None) -> Plan[_Found]:
-        if self.options.follow:
+        if self.options.follow and not check.server.cluster:
             check.server.channel_trust()
         if previous is None or self._needs_copy(previous):
             plan = self._plan_copy(check, target, previous)
@@ -215,7 +232,9 @@ class Follow(MoveChange):
         plan = replace(plan, refusals=[*check.account(), *plan.refusals], warnings=list(check.warnings()))
         ending = f"follow {check.server} with the accounts locked" if self.options.follow else "end the move"
         scope = [f"move in from {check.server}", *(f"drop {name}" for name in found.dropped)]
-        plan = replace(plan, actions=[*plan.actions, "copy the accounts", ending], scope=scope)
+        account = f"keep the account {found.move.login} on {check.server.cluster} until the move ends"
+        access = [account] if check.server.cluster else []
+        plan = replace(plan, actions=[*access, *plan.actions, "copy the accounts", ending], scope=scope)
         if "SELECT" in check.privileges:
             plan = self._reviewed(plan, found, check, target)
         return replace(plan, advice=[*plan.advice, *cures(plan.refusals)])
@@ -279,7 +298,8 @@ class Follow(MoveChange):
             uid=self.resource.uid,
             id=str(uuid4()),
             secret=check.server.secret,
-            login=check.login,
+            login=self._login(check),
+            source_cluster=check.server.cluster,
             run=self.workflow,
             server=check.theirs["server_uuid"],
             has_gtids=check.theirs["gtid_mode"] == "ON",
@@ -294,7 +314,7 @@ class Follow(MoveChange):
         advice = []
         refusals += self.snapshot.cluster_set.replica_refusals(self.cluster, "move into that one")
         if self.options.follow:
-            refusals += check.replication([each.settings.get("server_id", "") for each in servers])
+            refusals += check.replication(self.cluster, [each.settings.get("server_id", "") for each in servers])
         dropped = Schemas.of(old).on(target) if old and self.options.start_over else []
         if others := [name for name in Schemas().on(target) if name not in dropped]:
             refusals.append(f"{self.cluster} already has data in {join_names(others)}: use an empty cluster")
@@ -321,7 +341,13 @@ class Follow(MoveChange):
         return strict_mode_obstacle(self._group, check.definitions())
 
     def _plan_rest(self, check: Preflight, previous: Move) -> Plan[_Found]:
-        move = replace(previous, secret=check.server.secret, login=check.login, host_map=self._host_map(previous))
+        move = replace(
+            previous,
+            secret=check.server.secret,
+            login=self._login(check),
+            source_cluster=check.server.cluster,
+            host_map=self._host_map(previous),
+        )
         found = _Found(move=move, source=check.server, previous=previous)
         if check.theirs["server_uuid"] != move.server or check.schemas != Schemas.of(move):
             why = move.start_over().reason
@@ -346,6 +372,8 @@ class Follow(MoveChange):
         if found.is_new and found.previous:
             end_attempt(self.primary, update(kube, found.previous, phase=Phase.COPYING, file=""), found.dropped)
         self.store(move)
+        if source.cluster:
+            source = create_account(kube, move, source)
         if move.phase == Phase.COPYING:
             move = copy_schemas(kube, move, source, self.options.parallel)
         self.primary = find_primary(kube, self.cluster)
@@ -416,7 +444,7 @@ class Abandon(MoveChange):
         actions = ["remove the channel and the temporary settings", "unlock the accounts, but not enable the events"]
         warnings = []
         if move.is_cutting_over:
-            warnings.append("A cut-over may have left the source read-only.")
+            warnings.append("A cut-over may have left the source or its moved schemas read-only.")
         return Plan(found=_Found(move=move), actions=actions, warnings=warnings)
 
     def apply(self, found: _Found) -> None:
@@ -437,6 +465,8 @@ def migrate_in(options: MigrateInOptions) -> MigrateInOutputs:
     """Copy a running MySQL server into an empty cluster, and replicate its changes until the cut-over."""
     if options.pause + options.start_over + options.abandon > 1:
         raise BadParameters("Set only one of pause, start-over and abandon.")
+    if options.source and options.from_cluster:
+        raise BadParameters("Set only one of source and from-cluster.")
     if options.abandon:
         return Abandon(options).run()
     if options.pause:

@@ -13,7 +13,7 @@ from typing import NoReturn
 
 import mysql.connector
 
-from steps.clients.mysql.connection import SERVER_PORT, quoted, session
+from steps.clients.mysql.connection import SERVER_PORT, query, quoted, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.state.work_tables import remove_leftovers
@@ -30,6 +30,7 @@ from steps.runbooks.undo_transaction.checks import Checks, Related
 from steps.runbooks.undo_transaction.derivation import Derivation
 from steps.runbooks.undo_transaction.images import EventWriter
 from steps.runbooks.undo_transaction.ordering import order
+from steps.runbooks.undo_transaction.prepared_parts import find_prepared_parts
 from steps.runbooks.undo_transaction.request import (
     CONFLICTS_FILE,
     MAX_BATCH_ROWS,
@@ -194,15 +195,15 @@ class _Attempt:
         remove_leftovers(self._server.connection)
 
     def _run(self) -> None:
-        cluster = self._cluster
-        request = self._request
         result = self._result
         server = self._server
-        self._extent = find_extent(
-            cluster.archives(), cluster.created, self._address, cluster.credentials, request.gtids, request.history
-        )
+        self._find_extent()
         server.create_progress_table()
         scan, position = self._scan()
+        if scan.lone_commits:
+            self._add_prepared_parts(GtidSet.of(scan.lone_commits))
+            scan, position = self._scan()
+        request = self._request
         self._count_batches(scan)
         if scan.problems:
             raise scan.problems[0]
@@ -210,6 +211,8 @@ class _Attempt:
             self._to_derive = scan.cascades.found
             return
         result.notes = self._selection.notes()
+        if scan.rolled_back:
+            result.notes.append(f"{GtidSet.of(scan.rolled_back)} changed nothing, because of an XA ROLLBACK.")
         self._note_cascades(sorted(map(str, scan.cascades.children)))
         server.describe_format(position.format_description)
         self._writer = EventWriter(server.server_id, position.checksum_bytes)
@@ -227,15 +230,33 @@ class _Attempt:
         elif request.apply:
             self._apply_and_confirm(scan)
 
+    def _find_extent(self) -> None:
+        cluster = self._cluster
+        request = self._request
+        self._extent = find_extent(
+            cluster.archives(), cluster.created, self._address, cluster.credentials, request.gtids, request.history
+        )
+
+    def _open_log(self, start: GtidSet) -> Log:
+        return Log(self._extent, start, self._address, self._cluster.credentials, self._cluster.keyring)
+
+    def _add_prepared_parts(self, commits: GtidSet) -> None:
+        """Extend the request by the parts that have the rows of some XA COMMITs, and discard the scan's rows."""
+        purged = GtidSet.parse(query(self._server.connection, "SELECT @@global.gtid_purged")[0][0])
+        lost = self._extent.first.before if self._extent else purged
+        prepared = find_prepared_parts(self._open_log, commits, lost)
+        self._request = replace(self._request, gtids=self._request.gtids | prepared)
+        self._find_extent()
+        self._store.clear()
+
     def _scan(self) -> tuple[Scan, Log]:
         """Read the binlog, and read it again if it adds other columns than the scan had assumed."""
-        cluster = self._cluster
         request = self._request
         server = self._server
         wanted = request.gtids
         added = AddedColumns()
         while True:
-            position = Log(self._extent, wanted, self._address, cluster.credentials, cluster.keyring)
+            position = self._open_log(wanted)
             self._selection = TableSelection(server, request.tables)
             scan = Scan(server, position, self._store, wanted, request.by_column, self._selection, added, self._derived)
             scan.read()

@@ -5,8 +5,8 @@ Transactions that cannot be undone exactly are refused.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from contextlib import closing
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import pairwise
@@ -14,9 +14,9 @@ from typing import NamedTuple, NoReturn
 
 from steps.backups.binlogs.statements.query_event import is_begin, read_query
 from steps.backups.binlogs.statements.statement import Statement, parse
+from steps.backups.binlogs.two_phase import Pairing, Part, Phase
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
-from steps.clients.mysql.binlog.events import HEADER, QUERY, XA_PREPARE, Event, Transaction, event_body
-from steps.clients.mysql.binlog.payload import plain_events
+from steps.clients.mysql.binlog.events import QUERY, Event, Transaction, event_body
 from steps.clients.mysql.binlog.row_images import (
     CASCADES_LOGGED,
     Image,
@@ -49,6 +49,7 @@ from steps.runbooks.undo_transaction.alterations import (
 from steps.runbooks.undo_transaction.cascades import CascadeFinder, DerivedChanges
 from steps.runbooks.undo_transaction.column_level import ColumnRules
 from steps.runbooks.undo_transaction.definitions import Column, Definition, read_definition
+from steps.runbooks.undo_transaction.held_part import HeldPart
 from steps.runbooks.undo_transaction.images import bitmap, full_image, rows_of, split_images, whole_event
 from steps.runbooks.undo_transaction.online_changes import is_shadow_of, refuse_online_change
 from steps.runbooks.undo_transaction.selection import TableSelection
@@ -57,7 +58,7 @@ from steps.runbooks.undo_transaction.source import Log
 from steps.runbooks.undo_transaction.store import KeyedImage, Store, Table
 
 _INCIDENT = 26
-_NO_CHANGE = ("SAVEPOINT", "COMMIT", "ANALYZE", "OPTIMIZE", "FLUSH")
+_NO_CHANGE = ("SAVEPOINT", "COMMIT", "XA", "ANALYZE", "OPTIMIZE", "FLUSH")
 _RowChange = tuple[KeyedImage | None, KeyedImage | None, bytes | None]
 
 
@@ -88,6 +89,7 @@ class _Reading:
     checksum: int
     is_wanted: bool
     is_merged: bool
+    is_xa: bool
     batch: Batch | None = None
     has_selected_rows: bool = False
 
@@ -120,6 +122,8 @@ class Scan:
         batches: The committed batches that undo the wanted transactions and have not been undone themselves.
         cascades: The cascades that the wanted transactions may have caused, and that the server did not log.
         committed: Commit times of the first and last wanted transaction.
+        lone_commits: The wanted XA COMMITs whose prepared parts are not wanted. The scan lacks their rows.
+        rolled_back: The wanted parts of XA transactions that were rolled back.
         problems: Reasons to refuse the undo. The scan continues after a problem, so that `batches` is complete.
     """
 
@@ -144,10 +148,12 @@ class Scan:
         self._tables: dict[Name, Table] = {}
         self._merged, self._earlier = wanted, log.known
         self._skipped: list[Gtid] = []
-        self._prepared: dict[str, Gtid] = {}
+        self._pairing = Pairing[HeldPart]()
         self._cascades_unknown = self._only_batches = False
         self.batches: list[Batch] = []
         self.committed: list[datetime] = []
+        self.lone_commits: list[Gtid] = []
+        self.rolled_back: list[Gtid] = []
         self.problems: list[Refused] = []
 
     def read(self) -> None:
@@ -158,11 +164,10 @@ class Scan:
         table.
         """
         tables = -1
-        while tables != len(self._added.asked):
-            tables = len(self._added.asked)
-            self._read_to_present()
-        for gtid in self._prepared.values():
-            self.problems.append(Refused.because([f"{gtid} prepared an XA transaction that has not been committed"]))
+        with self._holding_parts():
+            while tables != len(self._added.asked):
+                tables = len(self._added.asked)
+                self._read_to_present()
         try:
             self._selection.refuse_unmatched()
             for name in self._tables:
@@ -172,7 +177,23 @@ class Scan:
         self._only_batches = True
 
     def read_new_batches(self) -> None:
-        self._read_to_present()
+        with self._holding_parts():
+            self._read_to_present()
+
+    @contextmanager
+    def _holding_parts(self) -> Iterator[None]:
+        """Deal with the XA transactions that are still prepared after the block. Those may yet be committed."""
+        with ExitStack() as stack:
+            try:
+                yield
+            finally:
+                undecided = [stack.enter_context(closing(held)) for held in self._pairing.take_undecided()]
+            for held in undecided:
+                if held.gtid in self._wanted:
+                    problem = f"{held.gtid} prepared an XA transaction that has not been committed"
+                    self.problems.append(Refused.because([problem]))
+                else:
+                    self._take_effect(held.gtid, held.events(), held.checksum_bytes, is_xa=True)
 
     def _read_to_present(self) -> None:
         screen = Screen(shown=self._wanted, handling=self._handling, version=self._version)
@@ -207,8 +228,33 @@ class Scan:
             return
         if self._skipped:
             self._merge_skipped()
+        part = Part(transaction.events, checksum)
+        if part.phase == Phase.ORDINARY:
+            self._take_effect(transaction.gtid, part.events, checksum, is_xa=False)
+        else:
+            self._follow_xa(part, HeldPart(transaction.gtid, part.events, checksum))
+
+    def _follow_xa(self, part: Part, held: HeldPart) -> None:
+        prepared = self._pairing.follow(part, held)
+        if part.phase == Phase.PREPARE:
+            return
+        with closing(held), closing(prepared or held) as rows:
+            named = [gtid for gtid in (rows.gtid, held.gtid) if gtid in self._wanted]
+            if part.phase == Phase.ROLLBACK:
+                self.rolled_back += named
+            elif part.phase == Phase.COMMIT and named and not (prepared and prepared.gtid in self._wanted):
+                self.lone_commits.append(held.gtid)
+            else:
+                if named and held.gtid not in self._merged:
+                    # An earlier undo may have named both parts.
+                    self._merged |= GtidSet.of([held.gtid])
+                self._take_effect(rows.gtid, rows.events(), rows.checksum_bytes, is_xa=True)
+
+    def _take_effect(self, gtid: Gtid, events: Iterable[Event], checksum: int, *, is_xa: bool) -> None:
+        is_wanted = gtid in self._wanted
+        reading = _Reading(gtid=gtid, checksum=checksum, is_wanted=is_wanted, is_merged=is_wanted, is_xa=is_xa)
         try:
-            self._read_transaction(transaction, checksum)
+            self._read_transaction(reading, events)
         except Refused as error:
             self.problems.append(error)
             self._only_batches = True
@@ -217,11 +263,10 @@ class Scan:
         self._earlier |= GtidSet.of(self._skipped)
         self._skipped = []
 
-    def _read_transaction(self, transaction: Transaction, checksum: int) -> None:
-        is_wanted = transaction.gtid in self._wanted
-        reading = _Reading(gtid=transaction.gtid, checksum=checksum, is_wanted=is_wanted, is_merged=is_wanted)
+    def _read_transaction(self, reading: _Reading, events: Iterable[Event]) -> None:
+        checksum = reading.checksum
         maps: dict[bytes, tuple[Event, TableMap]] = {}
-        for event in plain_events(transaction.events, checksum):
+        for event in events:
             kind = event.type
             if kind == TABLE_MAP:
                 maps[event.data[TABLE_ID]] = event, read_table_map(event, checksum)
@@ -230,9 +275,9 @@ class Scan:
                     return
             elif kind == QUERY and not is_begin(event, checksum):
                 self._read_query_event(reading, event)
-            elif not self._only_batches:
-                self._read_other_event(reading.gtid, event)
-        if is_wanted and not self._only_batches:
+            elif kind == _INCIDENT and not self._only_batches:
+                cannot_undo(f"the binary log reports lost events at {reading.gtid}")
+        if reading.is_wanted and not self._only_batches:
             self._merge_derived(reading.gtid)
         batch = reading.batch
         if batch and not reading.has_selected_rows and batch.run != self._server.progress and batch in self.batches:
@@ -264,7 +309,7 @@ class Scan:
         event = whole_event(event)
         if reading.batch is None:
             table.interleaved |= table.written_by_others
-            self._find_cascades(reading.gtid, table, event, layout, reading.checksum)
+            self._find_cascades(reading, table, event, layout)
         # Derived changes include the logged ones, which must not be merged twice.
         derived_tables = self._derived.tables.get(reading.gtid, ()) if self._derived else ()
         if Name(layout.schema, layout.table) not in derived_tables:
@@ -276,19 +321,8 @@ class Scan:
         # Record added columns even after a problem, because not knowing them may have caused the problem.
         if alteration := read_alteration(statement):
             self._added.record(statement.table or statement.names[0], alteration)
-        if self._only_batches:
-            return
-        if statement.verb == "XA":
-            self._read_xa(reading.gtid, statement, reading.is_wanted)
-        else:
+        if not self._only_batches:
             self._read_statement(reading.gtid, statement, reading.is_wanted, alteration)
-
-    def _read_other_event(self, gtid: Gtid, event: Event) -> None:
-        if event.type == XA_PREPARE and event.data[HEADER.size]:
-            # The one-phase flag is set (XA COMMIT ... ONE PHASE), so the transaction does not stay prepared.
-            self._prepared = {xid: other for xid, other in self._prepared.items() if other != gtid}
-        elif event.type == _INCIDENT:
-            cannot_undo(f"the binary log reports lost events at {gtid}")
 
     def _add_batch(self, batch: Batch) -> bool:
         """Record a committed batch of an earlier undo if it is relevant, and return whether it was recorded.
@@ -304,16 +338,6 @@ class Scan:
         if is_own or self._wanted.contains(batch.undoes):
             self.batches.append(batch)
         return True
-
-    def _read_xa(self, gtid: Gtid, statement: Statement, wanted: bool) -> None:
-        _, action, xid = statement.sql.split(" ", 2)
-        if action == "START" and wanted:
-            self._prepared[xid] = gtid
-        elif action == "ROLLBACK" and xid in self._prepared:
-            raise Refused.because([f"the XA transaction {self._prepared.pop(xid)} was rolled back. Omit it"])
-        elif action == "COMMIT" and not self._prepared.pop(xid, None) and wanted:
-            problem = f"{gtid} only commits an XA transaction. Add the GTID of its XA PREPARE, which has the rows"
-            raise Refused.because([problem])
 
     def _read_statement(self, gtid: Gtid, statement: Statement, wanted: bool, alteration: Alteration | None) -> None:
         names = [name for name in (*statement.names, statement.table) if name]
@@ -393,20 +417,21 @@ class Scan:
                 converted(before), converted(after), frozenset(sources.index(at) for at in diffs if at in sources)
             )
 
-    def _find_cascades(self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int) -> None:
+    def _find_cascades(self, reading: _Reading, table: Table, event: Event, layout: TableMap) -> None:
         """Record the foreign key actions that an event of a wanted transaction may have triggered unlogged."""
+        gtid = reading.gtid
         self._cascades_unknown |= may_cascade_unlogged(event)
         definition, is_update = table.definition, ROW_EVENTS[event.type] == "update"
         keys = [key for key in definition.children if (key.on_update if is_update else key.on_delete)]
         keys = keys if may_cascade_unlogged(event) else []
         is_child = any(key.on_delete or key.on_update for key in definition.parents)
         if is_update and (keys or (is_child and not flags_of(event) & CASCADES_LOGGED)):
-            rows = self._row_changes(gtid, table, event, layout, checksum)
+            rows = self._row_changes(gtid, table, event, layout, reading.checksum)
             keys = [key for key in keys if _changes(table, key.parent_columns, rows)]
             if any(before and after and before[0] != after[0] for before, after, _ in rows):
                 self.cascades.of(gtid).rekeyed.add(table.name)
         for key in keys:
-            if gtid in self._prepared.values():
+            if reading.is_xa:
                 cannot_undo(f"the XA transaction {gtid} may have cascaded through the foreign key {key} unlogged")
             self.cascades.follow(gtid, key, on_update=is_update)
 

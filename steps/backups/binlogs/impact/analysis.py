@@ -14,18 +14,19 @@ from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.impact.baseline import Missing, load_baseline
 from steps.backups.binlogs.impact.catalog import Catalog, Hints, Step
 from steps.backups.binlogs.impact.editor import remaining_rows
-from steps.backups.binlogs.impact.empty_xa import XA_PREFIX, EmptyXaTransactions
 from steps.backups.binlogs.impact.partial import Dependencies, narrowed
 from steps.backups.binlogs.impact.replaced_rows import ReplacedRows
 from steps.backups.binlogs.impact.row_changes import Route, RowChanges
 from steps.backups.binlogs.impact.script import OMIT, Cause, Conflict, Position, Script, SettingUse
 from steps.backups.binlogs.impact.statements import Statements
 from steps.backups.binlogs.impact.stored_columns import StoredColumns
+from steps.backups.binlogs.impact.xa import Analyzed, XaTransactions
 from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.statements.accounts import Account, AccountChange, parse_account_change
 from steps.backups.binlogs.statements.query_event import Query, is_begin, read_query
 from steps.backups.binlogs.statements.statement import Statement, parse
 from steps.backups.binlogs.summaries import CoarseSet, Summaries, Summary
+from steps.backups.binlogs.two_phase import Part, Phase
 from steps.backups.dump_format import ddl_reader
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.metadata import RestorePlan, read_plan
@@ -33,7 +34,6 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.binlog.events import QUERY, Event, Transaction
-from steps.clients.mysql.binlog.payload import plain_events
 from steps.clients.mysql.binlog.row_images import END_OF_STATEMENT, flags_of
 from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, TableMap, read_table_map
 from steps.clients.mysql.binlog.scanner import Batch, Handling, Screen
@@ -43,7 +43,7 @@ from steps.core.log import progress
 
 _ROUTINES = ("PROCEDURE", "FUNCTION")
 _WITHIN_TRANSACTION = ("SAVEPOINT", "ROLLBACK", "COMMIT", "XA")
-"""Statements that have no effect if their transaction has no rows. XA spans two GTIDs, so see `empty_xa`."""
+"""Statements that have no effect if their transaction has no rows. XA spans two GTIDs, so see `XaTransactions`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -141,7 +141,8 @@ def _fingerprint(plan: RecoveryPlan, copy: Copy, dump: RestorePlan, hints: Hints
     selection = (plan.archive.prefix, str(plan.skipped), sorted(plan.only))
     server = (copy.invisible_key, copy.fold_case, sorted(copy.missing), sorted(copy.refused.items()))
     later = (sorted(map(repr, hints.needed)), sorted(map(repr, hints.counted)))
-    return hashlib.sha256(repr((version("tiphys"), backup, selection, server, later)).encode()).hexdigest()
+    xa = (str(hints.rolled_back), str(hints.uncommitted))
+    return hashlib.sha256(repr((version("tiphys"), backup, selection, server, later, xa)).encode()).hexdigest()
 
 
 class _Pass:
@@ -157,11 +158,13 @@ class _Pass:
         self._rows = RowChanges(self._catalog)
         self._replaced = ReplacedRows(self._catalog)
         self._stored = StoredColumns(self._catalog)
-        self._empty_xa = EmptyXaTransactions()
+        self._xa = XaTransactions(hints)
+        self._rolled_back = hints.rolled_back
         self._privileges = PrivilegeSettings(dump.users, accounts.user)
         load_baseline(self._catalog, self._statements, dump, invisible_key=copy.invisible_key, missing=copy.missing)
         self._dependencies = Dependencies(self._catalog)
-        self._named = plan.skipped | GtidSet.of(copy.refused)
+        self._skipped = plan.skipped | hints.uncommitted
+        self._named = self._skipped | GtidSet.of(copy.refused)
         self._fingerprint = _fingerprint(plan, copy, dump, hints)
         self._earlier = plan.summaries.find(self._fingerprint, plan.gtids | plan.skipped)
         self._decisive = CoarseSet(self._earlier.decisive)
@@ -185,6 +188,7 @@ class _Pass:
         script.lacking = self._dependencies.lacking()
         script.setting_uses = self._privileges.uses
         self._stored.finish()
+        self._xa.add_hints()
         return script
 
     def _read(self, keyring: Keyring | None, needed: GtidSet) -> tuple[Summary, GtidSet]:
@@ -230,14 +234,33 @@ class _Pass:
 
     def _transaction(self, transaction: Transaction, start: Position, checksum_bytes: int) -> None:
         gtid = transaction.gtid
-        is_skipped = gtid in self._plan.skipped
+        part = Part(transaction.events, checksum_bytes)
+        is_skipped = gtid in self._skipped
+        is_effective = is_decisive = False
+        if gtid not in self._rolled_back:
+            first = Step(gtid, start, is_skipped)
+            is_effective, is_decisive = self._events(first, part, transaction.committed, checksum_bytes)
+        if part.phase != Phase.ORDINARY:
+            analyzed = Analyzed(gtid, is_skipped, has_changes=is_effective and not is_skipped, is_decisive=is_decisive)
+            is_emptied = self._xa.must_be_emptied(part, analyzed)
+            is_effective = not is_emptied
+            if is_emptied:
+                self._script.set_emptied(start)
+            is_decisive = True  # A pass that reuses this summary must pair the same parts.
+        if is_decisive:
+            self._decisive.add([gtid])
+        if is_effective and self._plan.only:
+            self._effective.add([gtid])
+
+    def _events(self, first: Step, part: Part, committed: datetime, checksum_bytes: int) -> tuple[bool, bool]:
+        """Analyze a transaction. Return whether the copy gets any of its changes, and whether it is decisive."""
+        gtid, start, is_skipped = first
         # The scanner also shows harmless transactions, such as compressed ones, so being shown is not decisive.
         is_decisive = gtid in self._named
         is_effective = False
-        xa_statement = ""
         state = (self._version(), self._catalog.findings)
         tables: dict[bytes, tuple[TableMap, Route]] = {}
-        for index, event in enumerate(plain_events(transaction.events, checksum_bytes)):
+        for index, event in enumerate(part.events):
             step = Step(gtid, Position(start.piece, start.transaction, index), is_skipped)
             if event.type == TABLE_MAP:
                 layout = read_table_map(event, checksum_bytes)
@@ -246,25 +269,14 @@ class _Pass:
                 tables[event.data[TABLE_ID]] = layout, self._rows.map_table(step, layout)
             elif event.type in ROW_EVENTS:
                 layout, route = tables[event.data[TABLE_ID]]
-                follow = self._xa_row_event if xa_statement else self._row_event
+                may_become_empty = part.phase == Phase.PREPARE and not is_effective
+                follow = self._xa_row_event if may_become_empty else self._row_event
                 is_effective |= follow(step, event, layout, route, checksum_bytes)
             elif event.type == QUERY and not is_begin(event, checksum_bytes):
                 query = read_query(event, checksum_bytes)
                 is_effective = is_effective or parse(query.sql).verb not in _WITHIN_TRANSACTION
-                if query.sql.startswith(XA_PREFIX):
-                    xa_statement = query.sql
-                self._statement(step, query, transaction.committed)
-        if xa_statement:
-            # A skipped part is never sent, so it does not make the other part empty.
-            is_emptied = self._empty_xa.follow(xa_statement, event, has_changes=is_effective or is_skipped)
-            is_effective = not is_emptied
-            if is_emptied:
-                self._script.set_emptied(start)
-                is_decisive = True  # A pass that reuses this summary must empty the same transactions.
-        if is_decisive or state != (self._version(), self._catalog.findings):
-            self._decisive.add([gtid])
-        if is_effective and self._plan.only:
-            self._effective.add([gtid])
+                self._statement(step, query, committed)
+        return is_effective, is_decisive or state != (self._version(), self._catalog.findings)
 
     def _row_event(self, step: Step, event: Event, layout: TableMap, route: Route, checksum_bytes: int) -> bool:
         """Analyze a row event, and return whether the copy gets its table's rows."""
@@ -289,7 +301,7 @@ class _Pass:
         event = Event(event.data, list(event.rest))  # It is read twice.
         self._row_event(step, event, layout, route, checksum_bytes)
         omitted = self._script.omitted_rows(step.position)
-        return bool(remaining_rows(event, layout, route.rule, omitted, checksum_bytes))
+        return next(remaining_rows(event, layout, route.rule, omitted, checksum_bytes), None) is not None
 
     def _statement(self, step: Step, query: Query, committed: datetime) -> None:
         rewrite = self._statements.follow(step, query, refused=step.gtid in self._refused)

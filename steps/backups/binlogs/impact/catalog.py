@@ -10,7 +10,7 @@ from steps.backups.binlogs.impact.differences import RowDifferences
 from steps.backups.binlogs.impact.script import Cause, Conflict, Position, Script
 from steps.backups.binlogs.statements.definition import Definition, ForeignKey
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS, Selection
-from steps.clients.mysql.gtid import Gtid
+from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 
 OWN_SCHEMAS = frozenset(SYSTEM_SCHEMAS) - {"mysql"}
@@ -90,13 +90,17 @@ class Hints:
     Attributes:
         needed: The `origin` of each excluded table that an included table is later derived from.
         counted: The `origin` of each table whose AUTO_INCREMENT counter is later reset by a skipped statement.
+        rolled_back: Prepared parts of XA transactions that are later rolled back.
+        uncommitted: Prepared parts of XA transactions whose XA COMMIT is skipped.
     """
 
     needed: set[object] = field(default_factory=set)
     counted: set[object] = field(default_factory=set)
+    rolled_back: GtidSet = field(default_factory=GtidSet)
+    uncommitted: GtidSet = field(default_factory=GtidSet)
 
     def __len__(self) -> int:
-        return len(self.needed) + len(self.counted)
+        return len(self.needed) + len(self.counted) + len(self.rolled_back) + len(self.uncommitted)
 
 
 class Catalog:

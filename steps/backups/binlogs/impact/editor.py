@@ -128,10 +128,12 @@ def _as_statements(event: Event, table: _Mapped, omitted: set[int], checksum_byt
         yield from (map_event, write_rows(event, layout, list(same_columns), checksum_bytes))
 
 
-def remaining_rows(event: Event, layout: TableMap, rule: RowRule, omitted: set[int], checksum_bytes: int) -> list[Row]:
+def remaining_rows(
+    event: Event, layout: TableMap, rule: RowRule, omitted: set[int], checksum_bytes: int
+) -> Iterator[Row]:
     """Return an event's rows as the copy gets them, without omitted rows and updates that have no column left."""
     rows = (_fit(row, rule) for at, row in enumerate(read_rows(event, layout, checksum_bytes)) if at not in omitted)
-    return [row for row in rows if row.before is None or row.after is None or row.after]
+    return (row for row in rows if row.before is None or row.after is None or row.after)
 
 
 def _fit(row: Row, rule: RowRule) -> Row:

@@ -17,6 +17,7 @@ from steps.backups.encryption import Keyring
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import Gtid
 from steps.clients.mysql.held_gtids import executed
+from steps.clients.mysql.prepared_xa import read_prepared
 from steps.cluster.state.restores.recovery import CHANNEL, OF_CHANNEL, remove_channel
 from steps.core.errors import Refused, StepError, Temporary, TimedOut
 from steps.core.log import progress
@@ -76,6 +77,7 @@ def replay(
             refuse_conflicts(script)
         feed = ArchiveFeed(plan, keyring, credentials.user, script)
         feed.applied = executed(connection)
+        feed.prepared = read_prepared(connection)
         version = query(connection, "SELECT @@version")[0][0]
         query(connection, "SET SESSION sql_mode = '', foreign_key_checks = 0")
         for statement in () if feed.applied & plan.gtids else script.before:

@@ -7,7 +7,7 @@ import threading
 import time
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import closing
 from itertools import chain, islice
 from zlib import crc32
@@ -18,6 +18,7 @@ from steps.backups.binlogs.impact.script import Position, Script
 from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.binlogs.statements.accounts import parse_account_change
 from steps.backups.binlogs.statements.statement import parse
+from steps.backups.binlogs.two_phase import Part, Phase
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.encryption import Keyring
 from steps.clients.mysql.binlog.events import (
@@ -52,6 +53,7 @@ class ArchiveFeed:
 
     Attributes:
         applied: The replica's executed GTID set. The caller keeps it up to date.
+        prepared: The XIDs that an earlier replay has left prepared on the replica. The caller sets them.
         withheld: Statements that were not sent because they change cluster-specific accounts. Maps each GTID to the
             ordinary users that the same statement would also have changed.
         ended: Set by the caller to stop the feed.
@@ -64,6 +66,8 @@ class ArchiveFeed:
         self._to_send = plan.gtids - self._script.left_out
         self._edited = _edited_transactions(self._script)
         self.applied = GtidSet()
+        self.prepared: Collection[str] = ()
+        self._second_parts: dict[str, Gtid] = {}
         self.withheld: dict[Gtid, list[str]] = {}
         self.ended = threading.Event()
 
@@ -129,8 +133,20 @@ class ArchiveFeed:
             return
         yield from output.continue_from(piece.source, reader)
         start = Position(piece.number, reader.index)
-        events = chain(head, transaction.events)
-        yield from map(output.rewrite, edit_transaction(self._script, start, events, reader.checksum_bytes))
+        events: Iterator[Event] = chain(head, transaction.events)
+        if not self._rolls_back_prepared(transaction.gtid, head, reader.checksum_bytes):
+            events = edit_transaction(self._script, start, events, reader.checksum_bytes)
+        yield from map(output.rewrite, events)
+
+    def _rolls_back_prepared(self, gtid: Gtid, head: list[Event], checksum_bytes: int) -> bool:
+        """Return whether the replica needs an XA ROLLBACK, even if the script replaces both parts with empty ones."""
+        if not self.prepared or head[-1].type != QUERY:
+            return False
+        part = Part(iter(head), checksum_bytes)
+        if not part.is_second or part.xid not in self.prepared:
+            return False
+        first_with_xid = self._second_parts.setdefault(part.xid, gtid)
+        return gtid == first_with_xid and part.phase == Phase.ROLLBACK
 
     def _withhold(self, gtid: Gtid, reader: BinlogReader, event: Event) -> bool:
         if event.type != QUERY or (sql := reader.statement(event)[1]) == "BEGIN":

@@ -24,7 +24,14 @@ from steps.cluster.model.spec import quota, sizing
 from steps.cluster.model.spec.amounts import format_amount
 from steps.cluster.model.spec.build import build_cluster, memory_shortage
 from steps.cluster.model.spec.containers import container_lists, server_memory
-from steps.cluster.model.spec.innodbcluster import ClusterRequest, claim_name, new_password, pod_name, root_secret
+from steps.cluster.model.spec.innodbcluster import (
+    ClusterRequest,
+    base_server_id,
+    claim_name,
+    new_password,
+    pod_name,
+    root_secret,
+)
 from steps.cluster.model.spec.profiles import PROFILES, Profiles, read_profiles
 from steps.cluster.model.spec.references import exists, missing_objects
 from steps.cluster.model.spec.source import SourceSpec
@@ -49,6 +56,7 @@ def plan_cluster(kube: Kube, name: str, request: ClusterRequest, source: SourceS
     """
     profiles = read_profiles(kube, request.profile)
     resource = build_cluster(name, request, profiles, source)
+    resource.spec.setdefault("baseServerId", base_server_id(kube.namespace, name))
     require_free_names(kube, resource)
     if profiles:
         _check_profiles(kube, resource, profiles)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import secrets
+import zlib
 from dataclasses import dataclass
 from typing import Any
 
@@ -194,6 +195,15 @@ def new_cluster(cluster: str, request: ClusterRequest) -> Cluster:
     if request.mycnf:
         spec["mycnf"] = my_cnf(request.mycnf)
     return Cluster(apiVersion=API_VERSION, kind=KIND, metadata={"name": cluster, "labels": labels}, spec=spec)
+
+
+def base_server_id(namespace: str, cluster: str) -> int:
+    """Return the server_id of a new cluster's first pod. Clusters can replicate from each other only if those differ.
+
+    It depends only on the names, so a cluster that is deployed again on its volumes keeps its IDs. It is above the
+    operator's default of 1000, leaves room for 100 pods, and fits in a signed 32-bit integer.
+    """
+    return 10_000 + 100 * (zlib.crc32(f"{namespace}/{cluster}".encode()) % 20_000_000)
 
 
 def drills_of(cluster: Cluster) -> str:

@@ -18,6 +18,7 @@ from tests.help.mysql.features import has_feature
 from tests.help.mysql.group import as_new
 from tests.help.mysql.scanning import same_without_scanner
 from tests.help.mysql.tls import issued
+from tests.help.mysql.xa import committed, prepare, rolled_back
 from tests.help.tiphys.binlogs_cli import listed, run, secret
 from tiphys.binlogs import cascades, members, sources
 from tiphys.errors import ToolError
@@ -74,6 +75,24 @@ def test_updates_of_a_column_become_one_undo_command_after_harmless_ddl(commit):
         assert run(DEMO, "binlogs list", *ITEMS, "--column", column, "--json")["gtids"] == str(expected)
     assert "Did you mean price?" in run(DEMO, "binlogs list", *ITEMS, "--column", "prize", code=2)
     assert "  * price  5 -> 6\n" in run(DEMO, "binlogs show", right)
+
+
+@pytest.mark.variation
+def test_xa_transaction_is_listed_once_and_not_if_it_was_rolled_back(commit):
+    never = commit(*rolled_back("DELETE FROM shop.items"))
+    first, second = commit(*committed("DELETE FROM shop.items WHERE id = 1"))
+    (undecided,) = commit(*prepare("DELETE FROM shop.items WHERE id = 2"))
+    try:
+        found = run(DEMO, "binlogs list", *ITEMS, "--kind", "delete", "--json")
+        by_key = run(DEMO, "binlogs list", *ITEMS, "--key", "1", "--kind", "delete", "--json")
+        text = words(run(DEMO, "binlogs list"))
+    finally:
+        commit("XA ROLLBACK 'x'")
+    listed_parts = {each["gtid"]: each["xaCommit"] for each in found["transactions"]}
+    assert listed_parts == {str(first): str(second), str(undecided): None}
+    assert found["gtids"] == str(GtidSet.of([first, undecided])) and by_key["gtids"] == str(first)
+    assert f"XA COMMIT: {second}" in text and "only if it was committed" in text
+    assert not any(f"{gtid} " in text for gtid in never)
 
 
 @pytest.mark.variation

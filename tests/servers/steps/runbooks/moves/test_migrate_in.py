@@ -285,8 +285,8 @@ def test_selected_schemas_are_followed_even_if_they_are_new(sides, selection):
         "DROP EVENT e",
     )
     migrate()
-    assert compare() and not can_write(sides.target)
-    switch()
+    assert compare(accept="staying-schemas") and not can_write(sides.target)
+    switch(accept="staying-schemas")
     assert schemas(sides.target) == ["shop", "t_1", "t_2"] and sql(sides.target, "TABLE t_2.t") == [(1,)]
 
 

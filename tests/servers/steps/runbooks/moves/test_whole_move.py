@@ -7,6 +7,7 @@ import pytest
 
 from steps.core.errors import Refused
 from steps.migration.ending import maintain
+from steps.migration.obstacle import STAYING_SCHEMAS
 from steps.runbooks.repair_cluster.step import repair_cluster
 from tests.help.mysql.login import login_as
 from tests.help.mysql.moving_shop import MOVER, heartbeat, imitate_rds, open_shop, repeating, restart, sql
@@ -93,17 +94,14 @@ def test_no_acknowledged_write_is_missing(kind, tmp_path, bucket, capfd):
         )
         sql(sides.target, *unlogged)
         with pytest.raises(Refused, match="`shop`.`fixed` on demo-0 has different values"):
-            compare()
+            compare(accept=STAYING_SCHEMAS)
         sql(sides.target, *unlogged, "SET GLOBAL super_read_only = 1")
-        results.append(approved := compare(dry_run=False))
+        results.append(approved := compare(dry_run=False, accept=STAYING_SCHEMAS))
         assert approved.go and approved.needs_approval
         logins.append(deploy(source))
-        if mode == "rds":
-            assert "cannot make the source read-only" in " ".join(approved.summary.split())
-            stack.enter_context(
-                repeating(lambda: sides.move.is_cutting_over and sql(source, "SET PERSIST read_only = 1"), 1)
-            )
-        results.append(done := switch(compared=approved.compared))
+        if mode == "rds":  # Only its account has the privilege ALTER.
+            assert "keep logs writable" in " ".join(approved.summary.split())
+        results.append(done := switch(compared=approved.compared, accept=STAYING_SCHEMAS))
         ledger.wait(on_cluster=True)
         stack.close()
 

@@ -248,11 +248,6 @@ REFUSALS = {
     "dropped": (["DELETE FROM t"], ["DROP TABLE t"], "dropped or renamed"),
     "key-dropped": (["DELETE FROM b"], ["ALTER TABLE b DROP PRIMARY KEY"], "with a primary key"),
     "system-schema": (["DELETE FROM mysql_innodb_cluster_metadata.instances"], [], "belongs to the server"),
-    "xa-rolled-back": (
-        ["XA START 'a'", "DELETE FROM t", "XA END 'a'", "XA PREPARE 'a'"],
-        ["XA ROLLBACK 'a'"],
-        "rolled back",
-    ),
 }
 
 
