@@ -57,7 +57,9 @@ def can_freeze(source: Connection) -> bool:
     return bool(may_set and query(source, "SELECT @@persisted_globals_load")[0][0])
 
 
-def find_other_writers(source: Connection, accepted_users: Collection[str] = (), *, by_schema: bool) -> OtherWriters:
+def find_other_writers(
+    source: Connection, accepted_users: Collection[str] = (), *, by_schema: bool = False
+) -> OtherWriters:
     """Check the source, without changing it.
 
     Args:

@@ -173,11 +173,7 @@ def list_transactions(
         outcomes = Outcomes(count)
 
         def add(summary: Summary) -> None:
-            hits = rows.hits if keys or columns else None
-            if keys and not columns and summary.damaged:
-                # TRUNCATE and DROP match any `--key`, because they remove all rows without logging row events.
-                hits = rows.hits | {change for change in summary.changes if change.kind in ("truncate", "drop")}
-            outcomes.add(summary, hits)
+            outcomes.add(summary, _hits(summary, rows) if keys or columns else None)
 
         screen = screen_for(rows.wanted, shortlist, cascading) if tables or kinds else None
         warnings = sources.search(window, add, rows if keys or columns else None, screen)
@@ -405,6 +401,14 @@ def _row_search(
     # A comma separates names, unless it may be part of a value.
     columns = [part for text in columns for part in ([text] if "=" in text else text.split(","))]
     return RowSearch(ChangeFilter(tables, parse_kinds(kinds)), keys=keys, limit=limit, columns=columns)
+
+
+def _hits(summary: Summary, rows: RowSearch) -> set[Change]:
+    """Return the changes of the latest transaction that have a row which --key or --column selects."""
+    if rows.columns or not summary.damaged:
+        return rows.hits
+    # TRUNCATE and DROP match any `--key`, because they remove all rows without logging row events.
+    return rows.hits | {change for change in summary.changes if change.kind in ("truncate", "drop")}
 
 
 def _require_columns(rows: RowSearch) -> None:

@@ -39,7 +39,7 @@ from steps.core.termination import fail_on_sigterm
 from steps.core.text import counted, format_bytes, join_names, wrapped
 from steps.migration.accounts import Accounts, choose_accounts, copy_accounts
 from steps.migration.channel import exclusive, open_channel
-from steps.migration.cluster_source import administrator_of, create_account, login_of
+from steps.migration.cluster_source import administrator_of, create_account, drop_account, login_of
 from steps.migration.ending import clear_members, open_cluster
 from steps.migration.logins import HOST_MAP, parse_host_map
 from steps.migration.obstacle import FUNCTIONS, TIME_ZONE, cures
@@ -371,6 +371,8 @@ class Follow(MoveChange):
         source = replace(found.source, server=move.server)
         if found.is_new and found.previous:
             end_attempt(self.primary, update(kube, found.previous, phase=Phase.COPYING, file=""), found.dropped)
+        if found.previous and found.previous.source_cluster != move.source_cluster:
+            drop_account(kube, found.previous)
         self.store(move)
         if source.cluster:
             source = create_account(kube, move, source)

@@ -20,7 +20,7 @@ class HeldPart:
     def __init__(self, gtid: Gtid, events: Iterable[Event], checksum_bytes: int) -> None:
         self.gtid = gtid
         self.checksum_bytes = checksum_bytes
-        self._file = SpooledTemporaryFile(_MEMORY_BYTES)
+        self._file = SpooledTemporaryFile(_MEMORY_BYTES)  # noqa: SIM115
         self._count = 0
         for event in events:
             self._count += 1

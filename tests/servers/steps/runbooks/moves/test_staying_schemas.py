@@ -19,11 +19,6 @@ pytestmark = [pytest.mark.variation, pytest.mark.both_versions]
 def following(sides):
     sql(sides.source, "CREATE SCHEMA stays", "CREATE TABLE stays.t (id SERIAL PRIMARY KEY)", "CREATE SCHEMA shop_b")
     migrate(include="shop*")
-    yield
-    sql(sides.source, "SET GLOBAL read_only = OFF")
-    for server in (sides.source, sides.target):
-        for (name,) in sql(server, READ_ONLY_SCHEMAS):
-            sql(server, f"ALTER SCHEMA {name} READ ONLY = 0")
 
 
 def test_only_the_moved_schemas_become_read_only_after_the_advised_grant(sides, monkeypatch):
