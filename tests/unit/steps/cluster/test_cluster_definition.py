@@ -136,6 +136,7 @@ def test_setting_without_a_value_is_refused() -> None:
 def test_refused_settings_create_no_objects() -> None:
     created: list[str] = []
     kube = SimpleNamespace(
+        namespace="tiphys",
         find=lambda *_: None,
         find_cluster=lambda _: None,
         clusters=list,
