@@ -30,6 +30,7 @@ TEMPLATE = "import-sql"
     metavar="USER[@HOST]",
     help="Existing account for views and stored programs whose definer is missing or root.",
 )
+@click.option("--time-zone", metavar="ZONE", help="Time zone of TIMESTAMP values, if the file sets none.")
 @click.option("--parallel", metavar="NUMBER", help="Number of connections that load rows. [default: 4]")
 @click.option("--dry-run", is_flag=True, help="Upload and check the file, and wait for the plan of an import.")
 @click.option("--wait", "then_wait", is_flag=True, help="Wait for the run to end, and exit with 1 if it fails.")
@@ -47,6 +48,7 @@ def import_command(
     then_wait: bool,
     endpoint: str | None,
     definer: str | None = None,
+    time_zone: str | None = None,
 ) -> None:
     """Load the SQL file FILE into a cluster. It may be compressed with gzip, zstd or zip."""
     from steps.core.parameters import as_text
@@ -58,7 +60,7 @@ def import_command(
     if not file.is_file():
         raise ToolError(f"{file} is not a regular file, so it cannot be read twice. Save the dump to a file first")
     values = {"cluster": name, "schema": schema, "replace": replace, "invisible-key": invisible_key}
-    values |= {"parallel": parallel, "dry-run": dry_run, "definer": definer}
+    values |= {"parallel": parallel, "dry-run": dry_run, "definer": definer, "time-zone": time_zone}
     pairs = [f"{key}={as_text(value)}" for key, value in values.items() if value]
     parameters = checked_values(cluster, TEMPLATE, [*pairs, "file=imports/upload"])
     labels = {"tiphys.dev/trigger": "submit", **instance_labels(cluster.template(TEMPLATE))}

@@ -65,6 +65,7 @@ class Request:
     dry_run: bool = False
     workflow: str = ""
     definer: str = ""
+    time_zone: str = ""
 
 
 @dataclass
@@ -150,7 +151,11 @@ def _load(
         connection, plan, request.workflow, request.invisible_key, [], gtids="not-new", staged=True
     )
     options = parameters_of(
-        schema=request.schema, replace=request.replace, invisible_key=request.invisible_key, definer=request.definer
+        schema=request.schema,
+        replace=request.replace,
+        invisible_key=request.invisible_key,
+        definer=request.definer,
+        time_zone=request.time_zone,
     )
     save_parameters(connection, state.id, {"file": file.key, **options})
     try:
@@ -191,6 +196,8 @@ def _check_file(file: StoredFile, target: Target, request: Request) -> Result:
         accounts = [(str(user), str(host)) for user, host in query(connection, "SELECT user, host FROM mysql.user")]
         definer = _find_definer(request.definer, accounts) if request.definer else None
         root = target.credentials.user
+        if request.time_zone:
+            _require_time_zone(connection, request.time_zone)
         ((version, fold, mode),) = query(connection, "SELECT VERSION(), @@lower_case_table_names, @@global.sql_mode")
         major, minor, patch = map(int, re.findall(r"\d+", version)[:3])
         number = major * 10000 + minor * 100 + patch
@@ -198,7 +205,17 @@ def _check_file(file: StoredFile, target: Target, request: Request) -> Result:
         schema = schema.lower() if fold else schema
         statements, live = _statements(file, "check", mode), frozenset(list_objects(connection))
         found = survey(
-            statements, schema, request.invisible_key, accounts, definer, number, bool(fold), mode, live, root
+            statements,
+            schema,
+            request.invisible_key,
+            accounts,
+            definer,
+            number,
+            bool(fold),
+            mode,
+            live,
+            root,
+            request.time_zone,
         )
         if found.refusals:
             raise Refused.because(found.refusals)
@@ -206,11 +223,19 @@ def _check_file(file: StoredFile, target: Target, request: Request) -> Result:
         if found.script:
             result.needs = scan(connection, _statements(file, "check", mode), found)
             result.fingerprint = hashlib.sha256(f"{file.sha256} {schema}".encode()).hexdigest()
-        if definer:  # An interrupted import with another definer must not count as this one.
-            result.fingerprint = hashlib.sha256(f"{result.fingerprint} {definer}".encode()).hexdigest()
+        # An interrupted import with another definer or time zone must not count as this one.
+        for choice in filter(None, [definer, request.time_zone]):
+            result.fingerprint = hashlib.sha256(f"{result.fingerprint} {choice}".encode()).hexdigest()
         _check_schema(connection, found)
     log("sql-file-checked", schemas=sorted(found.schemas), statements=found.statements)
     return result
+
+
+def _require_time_zone(connection: Connection, zone: str) -> None:
+    ((converted,),) = query(connection, "SELECT CONVERT_TZ(NOW(), %s, '+00:00')", [zone])
+    if converted is None:
+        reason = f"the cluster does not know the time zone {zone}. Use an offset such as +01:00, or load MySQL's"
+        raise Refused.because([f"{reason} time zone tables"])
 
 
 def _find_definer(name: str, accounts: list[tuple[str, str]]) -> tuple[str, str]:

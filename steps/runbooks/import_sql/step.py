@@ -44,6 +44,7 @@ from steps.runbooks.import_sql.stored_file import StoredFile
 KEY = Text("a key in the bucket", "A-Za-z0-9_./+=@:, ()-", 900, first="A-Za-z0-9_", example="imports/shop.sql.gz")
 SCHEMA = NameList("a schema name", "A-Za-z0-9_$-", 64, form="names")
 _ACCOUNT = Text("an account", "A-Za-z0-9_.%@:/-", 288, first="A-Za-z0-9_", example="shop@%")
+_TIME_ZONE = Text("a time zone", "A-Za-z0-9_/:+-", 64, example="+01:00")
 MAX_NOTES = 100
 """Maximum number of adaptations or skipped statements in the summary. The log has all of them."""
 
@@ -72,12 +73,19 @@ class ImportOptions(shared.RunOptions):
         default=None,
         help="Existing account for views and stored programs whose definer is missing or root.",
     )
+    time_zone: str | None = option_field(
+        type=_TIME_ZONE,
+        default=None,
+        help="Time zone of the file's TIMESTAMP values, such as +00:00. It is needed if the file does not set one.",
+    )
 
 
 @dataclass(frozen=True)
 class ImportOutputs:
     verdict: str = parameter("planned, complete, or incomplete if an object or a member is missing.", is_global=True)
-    summary: str = parameter("The file's objects, and each adaptation and skipped statement.", is_global=True)
+    summary: str = parameter(
+        "The result, the file's objects, and each adaptation and skipped statement.", is_global=True
+    )
     aside: str = parameter("Schemas that hold the replaced tables, separated by commas.", is_global=True)
     seconds: float = parameter("Seconds until every ONLINE member had applied all rows.", is_global=True)
 
@@ -98,6 +106,7 @@ class SqlImport(Change[ImportOptions, ImportOutputs, None]):
             parallel=options.parallel,
             workflow=options.workflow,
             definer=options.definer or "",
+            time_zone=options.time_zone or "",
         )
         self.verdict = self.summary = self.aside = self.lost = ""
         self.before: Topology | None = None
@@ -167,7 +176,8 @@ class SqlImport(Change[ImportOptions, ImportOutputs, None]):
 
     def outputs(self, summary: str, found: None) -> ImportOutputs:
         verdict = "planned" if summary else self.verdict
-        return ImportOutputs(verdict, summary or self.summary, self.aside, round(time.monotonic() - self.started, 3))
+        result = self.verdict and f"The import into {self.cluster} is {self.verdict}. {self.summary}"
+        return ImportOutputs(verdict, summary or result, self.aside, round(time.monotonic() - self.started, 3))
 
     def _is_swapped_in(self, connection: Connection, result: Result) -> bool:
         """Return whether this run or an interrupted one has already swapped in the file's tables."""

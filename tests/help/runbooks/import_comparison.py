@@ -101,6 +101,8 @@ def compare(server, standalone, bucket, tmp_path):
             as_new(each)
             if before:
                 client(each, (use + before).encode())
+        with session(server.address, 3306, ROOT) as connection:  # `mysql` uses the server's time zone.
+            request.setdefault("time_zone", query(connection, "SELECT @@global.time_zone")[0][0])
         # Newer clients run `source` only with --commands.
         options = ["--loose-commands", "--init-command=SET sql_log_bin = 0", *filter(None, [schema])]
         client(standalone, f"{use}SET GLOBAL log_bin_trust_function_creators = 1".encode())

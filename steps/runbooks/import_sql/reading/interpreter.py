@@ -25,6 +25,7 @@ from steps.runbooks.import_sql.reading.model import (
 )
 from steps.runbooks.import_sql.reading.rows import INSERT_HEAD, ONLY_VALUES, batches, column_names, with_defaults
 from steps.runbooks.import_sql.reading.text import Text, resolved
+from steps.runbooks.import_sql.reading.time_zone import TimestampColumns
 from steps.runbooks.import_sql.reading.variables import Variables
 
 MAX_DEFINITION_BYTES = 1 << 20
@@ -83,6 +84,7 @@ class Interpreter:
         self.constraints: dict[tuple[str, ...], Name] = {}
         self._dropped: dict[Key, int] = {}
         self._uncommitted = False
+        self._timestamps = TimestampColumns()
         self._use(self.options.default_schema.lower() if self.options.fold_case else self.options.default_schema)
 
     def read(self, statement: RawStatement) -> list[Action]:
@@ -149,6 +151,7 @@ class Interpreter:
         table = self._table(name)
         if table.has_triggers or (table.has_parents and not self.variables.is_set("foreign_key_checks", "0")):
             raise NotPlain(f"the rows of {name} fire a trigger or need foreign key checks")
+        self._timestamps.check_rows(name, sql, session)
         self._uncommitted = not self.variables.is_set("autocommit", "1")
         table.has_rows = True
         self.survey.row_bytes[name] += len(sql)
@@ -241,6 +244,7 @@ class Interpreter:
             tables.visible_columns(text),
             generated,
         )
+        self._timestamps.define(name, text)
         if number in self.first_pass.keyless:
             tables.add_invisible_key(text)
         return text

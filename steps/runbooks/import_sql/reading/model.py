@@ -124,6 +124,7 @@ class Options:
         fold_case: Whether the server has lower_case_table_names=1.
         existing: The objects that the server has.
         root_user: The user name of the importing account.
+        time_zone: The time zone until the file sets one, or an empty string if the user has not named it.
     """
 
     default_schema: str = ""
@@ -135,6 +136,7 @@ class Options:
     sql_mode: str = DEFAULT_SQL_MODE
     existing: frozenset[Key] = frozenset()
     root_user: str = "root"
+    time_zone: str = ""
 
     def is_too_powerful(self, account: tuple[str, ...]) -> bool:
         """Return whether an account is root, one of the cluster's own, or the definer of an earlier import."""

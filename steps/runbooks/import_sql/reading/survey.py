@@ -25,11 +25,21 @@ def survey(
     sql_mode: str = Options.sql_mode,
     existing: frozenset[Key] = frozenset(),
     root_user: str = Options.root_user,
+    time_zone: str = "",
 ) -> Survey:
     """Check every statement. Faults of the file are returned in `refusals`. `Options` describes the arguments."""
     known = None if accounts is None else frozenset(accounts)
     options = Options(
-        default_schema, invisible_key, known, definer, server_version, fold_case, sql_mode, existing, root_user
+        default_schema,
+        invisible_key,
+        known,
+        definer,
+        server_version,
+        fold_case,
+        sql_mode,
+        existing,
+        root_user,
+        time_zone,
     )
     result = Survey(options)
     interpreter = Interpreter(result)

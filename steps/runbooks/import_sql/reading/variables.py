@@ -27,7 +27,7 @@ class Variables:
 
     def __init__(self, survey: Survey) -> None:
         self.survey = survey
-        self.session = self._initial = Session(sql_mode=survey.options.sql_mode)
+        self.session = self._initial = Session(sql_mode=survey.options.sql_mode, time_zone=survey.options.time_zone)
         self._saved: dict[str, str | None] = {"foreign_key_checks": "1", "autocommit": "1"}
 
     def is_set(self, name: str, value: str) -> bool:
@@ -76,10 +76,10 @@ class Variables:
 
     def _assume_dump_header(self) -> None:
         """Apply the settings that `mysqldump --compact` omits. Without them, an AUTO_INCREMENT value of 0 is lost."""
-        if (self.session.sql_mode, self.session.time_zone) == (self._initial.sql_mode, ""):
+        if (self.session.sql_mode, self.session.time_zone) == (self._initial.sql_mode, self._initial.time_zone):
             self._saved["foreign_key_checks"] = "0"
-            self.session = replace(self.session, sql_mode="NO_AUTO_VALUE_ON_ZERO", time_zone="+00:00")
-            self.survey.adapt("dump without a header read with mysqldump's SQL mode and the time zone UTC")
+            self.session = replace(self.session, sql_mode="NO_AUTO_VALUE_ON_ZERO")
+            self.survey.adapt("dump without a header read with mysqldump's SQL mode")
 
     def _value(self, part: Cursor, name: str) -> str | None:
         """Return the value of an expression, or None if it is not known."""

@@ -10,10 +10,11 @@ from collections.abc import Iterable
 from steps.backups.swap.catalog import read_catalog
 from steps.clients.mysql.connection import Connection
 from steps.clients.mysql.tokens import Name
-from steps.runbooks.import_sql.reading.model import Key, RawStatement, Survey, key_of
+from steps.runbooks.import_sql.reading.model import BadFile, Key, RawStatement, Survey, key_of
 from steps.runbooks.import_sql.reading.programs import record_definer
-from steps.runbooks.import_sql.reading.text import CODECS
-from steps.runbooks.import_sql.script.heads import heads
+from steps.runbooks.import_sql.reading.text import CODECS, Text
+from steps.runbooks.import_sql.reading.time_zone import TimestampColumns
+from steps.runbooks.import_sql.script.heads import Head, heads
 from steps.runbooks.import_sql.script.objects import list_objects, list_schemas
 
 _WORD = re.compile(r"\w+")
@@ -68,12 +69,38 @@ class Needs:
                     todo += self._linked[key]
 
 
+class _Timestamps(TimestampColumns):
+    """The TIMESTAMP columns of the tables that a script defines, and of the existing tables into which it inserts."""
+
+    def __init__(self, needs: Needs) -> None:
+        super().__init__()
+        self._needs = needs
+        self._known: set[Name] = set()
+
+    def follow(self, head: Head) -> None:
+        if head.kind != "table" or not head.names:
+            return
+        table = head.names[0]
+        session = head.text.session
+        if table not in self._known and (existing := self._needs.copied.get(key_of("table", table))):
+            self.add(table, Text(existing, session))
+        self._known.add(table)
+        try:
+            if head.verb in ("CREATE", "ALTER"):
+                self.define(table, head.text)
+            self.check_rows(table, head.raw.sql, session)
+        except BadFile as error:
+            raise BadFile(error.reason, head.raw.line) from error
+
+
 def scan(connection: Connection, statements: Iterable[RawStatement], found: Survey) -> Needs:
     """Read a script without running it. The objects that it creates or drops in any case are added to `found`."""
     needs, parents = Needs(connection), []
     needs.assumed.update(filter(None, [found.options.default_schema]))
     needs.use(found.options.default_schema)
-    for raw, text, verb, kind, names, conditional in heads(statements, found):
+    timestamps = _Timestamps(needs)
+    for head in heads(statements, found):
+        raw, text, verb, kind, names, conditional = head
         found.statements += 1
         overwrites = bool(names) and (verb, conditional) in (("CREATE", False), ("DROP", True))
         for name in names:
@@ -96,6 +123,7 @@ def scan(connection: Connection, statements: Iterable[RawStatement], found: Surv
             needs.use(text.sql if needs.live_schemas else "")
         else:
             needs.use(raw.sql.decode(CODECS[text.session.character_set_client], "replace"))
+        timestamps.follow(head)
     needs.use(" ".join(parents))
     return needs
 

@@ -41,6 +41,8 @@ class ScriptSession:
         self.notes: dict[str, Note] = {}
 
     def run(self, statements: Iterable[RawStatement]) -> None:
+        if zone := self._found.options.time_zone:
+            query(self._connection, "SET time_zone = %s", [zone])
         line = 0
         for head in heads(statements, self._found):
             if self._warning_count and not re.search(rb"(?i)row_count|found_rows", head.raw.sql):

@@ -3,13 +3,16 @@
 import os
 import random
 import re
+from functools import partial
 from pathlib import Path
 
 import pytest
 
-from steps.core.errors import StepError
+from steps.clients.mysql.connection import query, session
+from steps.core.errors import Refused, StepError
+from tests.help.mysql.group import ROOT, as_new
 from tests.help.runbooks.import_comparison import compare as compare  # Imported as a pytest fixture.
-from tests.help.runbooks.import_sql import SHOP
+from tests.help.runbooks.import_sql import SHOP, import_text
 
 ITEM = "CREATE TABLE item (id INT AUTO_INCREMENT PRIMARY KEY, label VARCHAR(30));\n"
 PART = "CREATE TABLE part (id INT PRIMARY KEY, item INT, FOREIGN KEY (item) REFERENCES item (id) ON DELETE CASCADE);\n"
@@ -160,3 +163,23 @@ if EXTERNAL:
             print(f"{file.name}: refused: {error}")
         else:
             print(f"{file.name}:", f"both fail: {result}" if isinstance(result, Exception) else f"equal {result.notes}")
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("way", ["plain", "script", "existing table"])
+def test_timestamp_values_are_read_in_the_named_zone(bucket, server, standalone, way):
+    table = "CREATE TABLE visits (id INT PRIMARY KEY, at TIMESTAMP);"
+    rows = "INSERT INTO visits VALUES (1, '1970-01-01 09:00:07');"
+    for each in (server, standalone):
+        as_new(each)
+    load = partial(import_text, bucket, [server], scratch=standalone, schema="zones")
+    text = {"plain": table + rows, "script": f"DO 1; {table}{rows}", "existing table": rows}[way]
+    if way == "existing table":
+        load(table)
+    with pytest.raises(Refused, match="line 1: the file has TIMESTAMP values"):
+        load(text)
+    with pytest.raises(Refused, match="does not know the time zone"):
+        load(text, time_zone="Mars/Olympus")
+    load(text, time_zone="+09:00", replace=True)
+    with session(server.address, 3306, ROOT) as connection:
+        assert query(connection, "SELECT UNIX_TIMESTAMP(at) FROM zones.visits") == [(7,)]

@@ -333,7 +333,7 @@ def test_names_in_double_quotes_are_accepted_for_a_trigger_or_event():
 @pytest.mark.parametrize(
     ("header", "expected"),
     [
-        (b"", ("NO_AUTO_VALUE_ON_ZERO", "+00:00")),
+        (b"", ("NO_AUTO_VALUE_ON_ZERO", "")),
         (b"SET @OLD_SQL_MODE=@@SQL_MODE, SQL_MODE='NO_AUTO_VALUE_ON_ZERO';", ("NO_AUTO_VALUE_ON_ZERO", "")),
         (b"SET sql_mode = 'ANSI';", ("ANSI", "")),
     ],
@@ -386,3 +386,27 @@ def test_object_that_would_run_as_root_gets_the_locked_or_the_chosen_definer(nam
 def test_stand_in_for_a_view_does_not_need_the_locked_account():
     text = b"CREATE VIEW v AS SELECT 1; DROP VIEW IF EXISTS v; CREATE DEFINER=app VIEW v AS SELECT 2;"
     assert read(TABLE + text, accounts=[("app", "%")])[0].confined_objects == []
+
+
+VISITS = b"CREATE TABLE t (id int PRIMARY KEY, `at` timestamp NULL, day date);\n"
+VISIT = b"INSERT INTO t VALUES (1,'2026-01-01 09:00:00',NULL);"
+
+
+@pytest.mark.parametrize(
+    ("text", "needs_zone"),
+    [
+        (VISITS + VISIT, True),
+        (b"SET @saved_cs_client = @@character_set_client;" + VISITS + VISIT, True),
+        (VISITS + b"INSERT INTO t (id, `At`) VALUES (1,'2026-01-01');", True),
+        (b"CREATE TABLE t (id int PRIMARY KEY, at timestamp NOT NULL DEFAULT '2026-01-01 00:00:00');", True),
+        (b"SET time_zone = '+00:00';" + VISITS + VISIT, False),
+        (VISITS + b"INSERT INTO t (id, day) VALUES (1,'2026-01-01');", False),
+        (VISITS + b"INSERT INTO t VALUES (1,NULL,NULL);", False),
+        (b"CREATE TABLE t (id int PRIMARY KEY, timestamp datetime, day date);" + VISIT, False),
+    ],
+)
+def test_timestamp_values_need_a_time_zone(text, needs_zone):
+    refusals = survey(split([text]), "app").refusals
+    assert ["--time-zone" in each for each in refusals] == [True] * needs_zone
+    _, (*_, last) = read(text, time_zone="+09:00")
+    assert last.session.time_zone == ("+00:00" if b"time_zone" in text else "+09:00")
