@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.held_gtids import executed
+from steps.cluster.state.clone_status import COMPLETED, IN_PROGRESS, read_clone_status
 from steps.cluster.state.cluster_set import query_metadata
 from steps.cluster.state.topology import Member, query_view
 from steps.core.errors import StepError
@@ -15,7 +16,6 @@ from steps.core.progress_wait import Measure
 READ_INTERVAL_SECONDS = 5.0
 TRANSACTIONS = "transactions"
 _TIMEOUTS = {"timeout": 2.0, "read_timeout": 2.0}
-_STATE_SQL = "SELECT state FROM performance_schema.clone_status"
 _STAGE_SQL = "SELECT stage, data, estimate FROM performance_schema.clone_progress WHERE state = 'In Progress'"
 
 
@@ -27,8 +27,8 @@ def read_progress(pod: str, address: str, primary: Member | None, credentials: C
     """
     login = replace(credentials, eventual=True)  # A consistent read would wait for the backlog.
     with suppress(StepError), session(address, SERVER_PORT, login, what=pod, **_TIMEOUTS) as connection:
-        states = query_metadata(connection, _STATE_SQL)
-        if ("In Progress",) in states:
+        state = read_clone_status(connection).state
+        if state == IN_PROGRESS:
             # Each stage is measured separately, because MySQL estimates its size only when it begins.
             for stage, done, total in query_metadata(connection, _STAGE_SQL):
                 return Measure(what=f"clone into {pod} ({stage})", done=int(done), total=int(total))
@@ -37,6 +37,6 @@ def read_progress(pod: str, address: str, primary: Member | None, credentials: C
             with primary.session(login, **_TIMEOUTS) as source:
                 backlog = len(executed(source) - applied)
             # A backlog from before the clone must not be compared with one after it.
-            what = f"catch-up of the cloned {pod}" if ("Completed",) in states else f"catch-up of {pod}"
+            what = f"catch-up of the cloned {pod}" if state == COMPLETED else f"catch-up of {pod}"
             return Measure(what=what, done=len(applied), total=len(applied) + backlog, unit=TRANSACTIONS)
     return None

@@ -16,7 +16,8 @@ from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.error_numbers import cause_number
 from steps.cluster.model.client import Kube
-from steps.cluster.state.cluster_set import query_metadata, read_cluster_set
+from steps.cluster.state.clone_status import COMPLETED, IN_PROGRESS, read_clone_status
+from steps.cluster.state.cluster_set import read_cluster_set
 from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.topology import OFFLINE, Member, query_view, server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
@@ -27,7 +28,6 @@ from steps.core.polling import now
 ATTEMPTS = 5
 PAUSE_SECONDS = 10.0
 
-_STATUS_SQL = "SELECT state, source FROM performance_schema.clone_status"
 _PERCENT_SQL = "SELECT FLOOR(100 * SUM(data) / SUM(estimate)) FROM performance_schema.clone_progress"
 _SHELL_SQL = "SELECT 1 FROM performance_schema.metadata_locks WHERE object_schema = 'AdminAPI_instance'"
 _READ_ONLY_SQL = "SELECT 1 FROM performance_schema.persisted_variables WHERE variable_name = 'super_read_only'"
@@ -66,10 +66,10 @@ class Clone:
         # A new server has no root account until it has the group's data.
         login = operator_login(self.kube, snapshot.cluster.name, self.credentials)
         with session(address, SERVER_PORT, login, what=self.pod) as connection:
-            state, source = next(iter(query_metadata(connection, _STATUS_SQL)), ("", ""))
-            if state == "In Progress":
+            clone = read_clone_status(connection)
+            if clone.state == IN_PROGRESS:
                 return f"{self.pod} is cloning ({query(connection, _PERCENT_SQL)[0][0] or 0}%)"
-            if (state, source) == ("Completed", f"{donor.address}:{SERVER_PORT}"):
+            if (clone.state, clone.source) == (COMPLETED, f"{donor.address}:{SERVER_PORT}"):
                 recipient.remove_channels(connection)
                 if read_cluster_set(connection).role == "none":  # A ClusterSet needs the setting.
                     query(connection, "RESET PERSIST IF EXISTS skip_replica_start")

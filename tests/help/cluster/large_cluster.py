@@ -109,7 +109,11 @@ class LargeCluster:
     def _rows(self, sql, *, is_joining):
         if "clone_status" in sql:
             is_cloned = is_joining and self.clone_seconds
-            return [("In Progress" if self.state == "cloning" else "Completed",)] if is_cloned else []
+            return (
+                [("In Progress" if self.state == "cloning" else "Completed", "donor:3306", 7, 0, "")]
+                if is_cloned
+                else []
+            )
         if "clone_progress" in sql:
             return [("FILE COPY", int(self.worked * BYTES_PER_SECOND), BYTES)]
         if sql == VIEW_SQL:

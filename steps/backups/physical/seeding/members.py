@@ -26,6 +26,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials,
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import new_password, pod_name
+from steps.cluster.state.clone_status import COMPLETED, IN_PROGRESS, read_clone_status
 from steps.cluster.state.operator.accounts import internal_accounts, names_in_secrets, operator_login
 from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError
@@ -93,10 +94,10 @@ class OtherServers:
         if clone and clone.is_alive():
             return "the clone has not finished"
         with session(address, SERVER_PORT, root, what=name) as connection:
-            state = recipient.clone_state(connection)
-            if state == "Completed":
+            state = read_clone_status(connection).state
+            if state == COMPLETED:
                 self._admit(connection, name, address, operator_login(self._kube, cluster.name, root))
-            elif state == "In Progress" and not cluster.is_initialized:
+            elif state == IN_PROGRESS and not cluster.is_initialized:
                 recipient.watch_clone(connection, f"{donor.host}:{donor.port}", lambda _: None)
                 return "the clone has not finished"
             elif clone:

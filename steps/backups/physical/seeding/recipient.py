@@ -17,6 +17,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials,
 from steps.clients.mysql.error_numbers import LOGIN_DENIED, cause_number
 from steps.cluster.model.operator.channels import SHELL_CHANNELS
 from steps.cluster.model.operator.names import CONFIGURED_CONDITION, METADATA
+from steps.cluster.state.clone_status import COMPLETED, FAILED, IN_PROGRESS, read_clone_status
 from steps.cluster.state.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.state.operator.accounts import (
     ARCHIVER,
@@ -68,12 +69,6 @@ def clone_from(connection: Connection, host: str, port: int, login: Credentials)
     query(connection, "CLONE INSTANCE FROM %s@%s:%s IDENTIFIED BY %s", [login.user, host, port, login.password])
 
 
-def clone_state(connection: Connection) -> str:
-    """Return the state of a server's last clone, or an empty string. It is "Completed" only after the restart."""
-    rows = query_metadata(connection, "SELECT state FROM performance_schema.clone_status")
-    return str(rows[0][0]) if rows else ""
-
-
 def watch_clone(connection: Connection, donor: str, on_failure: Callable[[str], None]) -> bool:
     """Return whether the server has restarted with the cloned data.
 
@@ -85,25 +80,22 @@ def watch_clone(connection: Connection, donor: str, on_failure: Callable[[str], 
     """
     import mysql.connector
 
-    if not query(connection, "SHOW TABLES IN performance_schema LIKE 'clone_status'"):
-        return False  # The operator's sidecar has not installed the clone plugin yet.
-    status = "SELECT state, source, pid, error_no, error_message FROM performance_schema.clone_status"
-    for state, source, session_id, number, message in query(connection, status):
-        if state == "In Progress" and donor and source != donor:
-            # Kill the earlier attempt's clone, which would otherwise retry its donor's address for five minutes.
-            _log_restart(source, donor)
-            with suppress(mysql.connector.Error):  # KILL fails if the clone has ended since it was listed.
-                query(connection, f"KILL QUERY {session_id:d}")
-        if state == "Failed" and source == donor and number in _INCOMPATIBLE:
+    clone = read_clone_status(connection)
+    if clone.state == IN_PROGRESS and donor and clone.source != donor:
+        # Kill the earlier attempt's clone, which would otherwise retry its donor's address for five minutes.
+        _log_restart(clone.source, donor)
+        with suppress(mysql.connector.Error):  # KILL fails if the clone has ended since it was listed.
+            query(connection, f"KILL QUERY {clone.session_id:d}")
+    if clone.state == FAILED:
+        cause = f"{clone.error_message} (error {clone.error_number})"
+        if clone.source == donor and clone.error_number in _INCOMPATIBLE:
             raise CloneFailed(
-                f"The new server rejected the backup: {message} (error {number}). Delete the cluster and its volume, "
-                "and restore again with the source's image, settings and volume size (like=backup).",
-                number,
+                f"The new server rejected the backup: {cause}. Delete the cluster and its volume, and restore again "
+                "with the source's image, settings and volume size (like=backup).",
+                clone.error_number,
             )
-        if state == "Failed":
-            on_failure(f"{message} (error {number})")
-        return bool(state == "Completed")
-    return False
+        on_failure(cause)
+    return clone.state == COMPLETED
 
 
 @cache

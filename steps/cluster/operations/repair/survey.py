@@ -27,6 +27,7 @@ from steps.cluster.operations.repair.lockout import LOCK_TIMEOUT, read_lockouts,
 from steps.cluster.operations.repair.pods import judge_pod, node_problem
 from steps.cluster.operations.repair.state import FORCING, Pod, Status, Survey
 from steps.cluster.state.activity.load import ACTION_DISABLED_SQL
+from steps.cluster.state.clone_status import IN_PROGRESS, read_clone_status
 from steps.cluster.state.cluster_set import query_metadata, read_cluster_set
 from steps.cluster.state.divergence import compare_members
 from steps.cluster.state.facts.outage import REJECTING_SQL, STUCK_SECONDS
@@ -71,7 +72,6 @@ _LOCK_HOLDERS = (
     " WHERE lock_status = 'PENDING' AND owner_thread_id IN"
     " (SELECT thread_id FROM performance_schema.replication_applier_status_by_worker)))"
 )
-_CLONING = "SELECT 1 FROM performance_schema.clone_status WHERE state = 'In Progress'"
 _CHANNEL_ERRORS = " UNION ".join(
     f"SELECT channel_name, last_error_number FROM performance_schema.replication_{table} WHERE last_error_number"
     for table in ("connection_status", "applier_status_by_coordinator", "applier_status_by_worker")
@@ -229,7 +229,7 @@ def read_status(connection: Connection, pods: Collection[str], write: Callable[[
         datadir=variables["datadir"],
         waits_for_space=waits_for_space,
         init_connect=variables["init_connect"],
-        is_cloning=bool(query_metadata(connection, _CLONING)),
+        is_cloning=read_clone_status(connection).state == IN_PROGRESS,
         channel_errors={name: number for name, number in errors if name in own_channels},
     )
     return _with_lockouts(status, connection, variables, write)

@@ -15,7 +15,7 @@ from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
 from steps.cluster.model.unconfigured import REBUILT, unconfigured_annotation, unconfigured_servers
 from steps.cluster.operations.creation import cloned_servers
-from steps.cluster.state import divergence, member_progress
+from steps.cluster.state import clone_status, divergence, member_progress
 from steps.cluster.state.facts import read_facts
 from steps.core.errors import Refused, StepError, Temporary, TimedOut, VerdictFail
 from steps.orchestration.inspection.examine import examine
@@ -222,7 +222,7 @@ def test_second_run_keeps_the_volume_only_during_the_clone_of_a_rebuild(kube, mo
     uid = kube.get(CLAIMS, CLAIM)["metadata"]["uid"]
     assert preflight().claim_uid == uid
     with monkeypatch.context() as patch:
-        patch.setattr(member_progress, "_STATE_SQL", "SELECT 'In Progress'")
+        patch.setattr(clone_status, "_STATUS_SQL", "SELECT 'In Progress', 'donor:3306', 7, 0, ''")
         patch.setattr(member_progress, "_STAGE_SQL", "SELECT 'FILE COPY', 1, 2")
         plan = preflight()
     assert ("keep the volume of demo-2" in plan.plan, plan.claim_uid != uid) == (bool(record), bool(record))

@@ -7,6 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from steps.backups.physical.seeding import members
+from steps.cluster.state.clone_status import CloneStatus
 from steps.core.errors import Temporary
 
 CLUSTER = SimpleNamespace(name="copy", server_count=3, is_initialized=False)
@@ -22,10 +23,11 @@ def world(monkeypatch):
             raise Temporary("it is restarting")
         return nullcontext(address)
 
-    recipient = Mock(clone_state=states.get, accepts=lambda address, _: address in admitted)
+    recipient = Mock(accepts=lambda address, _: address in admitted)
     recipient.clone_from = lambda address, *_: states.update({address: None})
     recipient.admit_operator = lambda address, _: admitted.append(address)
     monkeypatch.setattr(members, "recipient", recipient)
+    monkeypatch.setattr(members, "read_clone_status", lambda address: CloneStatus(states[address]))
     monkeypatch.setattr(members, "session", session)
     monkeypatch.setattr(members, "operator_login", Mock())
     monkeypatch.setattr(members, "query", Mock())
