@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.model.client import Kube
 from steps.cluster.model.policy.production import is_production
-from steps.cluster.model.policy.settings import SETTINGS
+from steps.cluster.model.policy.settings import SETTINGS, kill_switch_in
 from steps.cluster.state.cluster_set import ClusterSet
 from steps.cluster.state.divergence import MemberComparison
 from steps.cluster.state.topology import Topology
@@ -58,6 +58,4 @@ def kill_switch_message(drills: str | None) -> str:
 
 def read_kill_switch(kube: Kube) -> str | None:
     """Return the value of the kill switch, or None if it is not set."""
-    settings = kube.find("configmaps", SETTINGS) or {}
-    value = (settings.get("data") or {}).get("drills")
-    return None if value is None else str(value)
+    return kill_switch_in(kube.find("configmaps", SETTINGS), "drills")

@@ -17,6 +17,7 @@ from typing import Any
 from steps.clients.kube import port_forward
 from steps.clients.kube.api import Object
 from steps.clients.kube.bodies import decode_secret, parse_status, without_empty
+from steps.clients.kube.config_maps import BinaryKeys, config_map_data
 from steps.clients.kube.connection import READ_SECONDS, NoAnswer, read_body
 from steps.clients.kube.kubeconfig import Kubeconfig, kubeconfig_files
 from steps.clients.kube.metadata import Meta
@@ -217,7 +218,10 @@ class Cluster:
         return decode_secret(self.get("secrets", name))
 
     def config_map(self, name: str) -> dict[str, str]:
-        return self.get("configmaps", name).get("data") or {}
+        try:
+            return config_map_data(self.get("configmaps", name))
+        except BinaryKeys as error:
+            raise ToolError(str(error)) from error
 
     def pod_log(self, pod: str, *, follow: bool = False, tail: int | None = None) -> Iterator[str]:
         """Yield the log lines of a pod's main container. With `follow`, continue until the container exits."""

@@ -11,7 +11,7 @@ from tiphys.errors import NotFound, ToolError
 def declarations_of(cluster: Cluster) -> Declarations:
     """Return the clusters that the tiphys-clusters ConfigMap declares. Errors are stored in the result, not raised."""
     try:
-        return Declarations.parse(cluster.config_map(CONFIG_MAP))
+        return Declarations.of(cluster.get("configmaps", CONFIG_MAP))
     except NotFound:
         return Declarations()
     except ToolError as error:

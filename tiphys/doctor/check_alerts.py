@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.config_maps import BinaryKeys, config_map_data
 from steps.runbooks.dispatch_alerts import rules
 from steps.runbooks.dispatch_alerts.mapping import MAPPING, parse_settings
 from tiphys.clients.objects import Kube
@@ -19,8 +20,8 @@ def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
     is missing or unreadable.
     """
     try:
-        data = kube.get("configmaps", MAPPING).get("data") or {}
-    except (Forbidden, NotFound):
+        data = config_map_data(kube.get("configmaps", MAPPING))
+    except (Forbidden, NotFound, BinaryKeys):  # `check_config_maps` reports the last.
         return
     allowed: dict[str, str] = next((item["data"] for item in objects if item["metadata"]["name"] == rules.RULES), {})
     settings = parse_settings(data, rules.decode(allowed))

@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from steps.clients.kube import installation
 from steps.clients.kube.api import Object
+from steps.clients.kube.config_maps import config_map_data
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.metadata import Meta
 from steps.clients.s3.settings import CONFIG_MAP
@@ -74,7 +75,7 @@ def storage_class(kube: Kube) -> Finding:
 def _class_of_default_profile(kube: Kube, classes: list[str]) -> Finding | None:
     fix = ("correct the profile:", f"kubectl -n {kube.namespace} edit configmap {PROFILES}")
     try:
-        text = lookup(existing.find(kube, "v1", "ConfigMap", PROFILES), "data", DEFAULT)
+        text = config_map_data(existing.find(kube, "v1", "ConfigMap", PROFILES), [DEFAULT]).get(DEFAULT)
         name = text and lookup(parse_profile(DEFAULT, text), "datadirVolumeClaimTemplate", "storageClassName")
     except Forbidden:
         return None
@@ -171,7 +172,8 @@ def installation_id(kube: Kube) -> Iterator[Finding]:
     check = installation.SETTING
     try:
         with suppress(NotFound):
-            if installation.parse_id(kube.config_map(CONFIG_MAP).get(check, "")):
+            settings = config_map_data(kube.get("configmaps", CONFIG_MAP), [check])
+            if installation.parse_id(settings.get(check, "")):
                 return
         bundle = kube.config_map("kube-root-ca.crt").get("ca.crt", "")
     except (Forbidden, NotFound):

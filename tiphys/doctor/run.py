@@ -13,6 +13,7 @@ from tiphys.doctor import (
     check_argo,
     check_backup_key,
     check_cluster,
+    check_config_maps,
     check_controllers,
     check_events,
     check_images,
@@ -79,6 +80,7 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
         yield from check_events.stream_limit(events)
         yield from check_events.check(kube)
         yield from check_alerts.check(kube, objects)
+    yield from check_config_maps.check(kube)
     yield from check_schedules.check(kube)
     if has_events:
         yield from check_schedules.calendar(kube, sources)

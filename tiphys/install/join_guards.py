@@ -24,7 +24,7 @@ def guarded_clusters(api: Cluster) -> list[str]:
     """Return the clusters whose members may have the event."""
     declarations = Declarations()
     with suppress(NotFound, Forbidden):
-        declarations = Declarations.parse(api.config_map(CONFIG_MAP))
+        declarations = Declarations.of(api.get("configmaps", CONFIG_MAP))
     try:
         clusters = [declarations.apply(InnoDBCluster(each)) for each in api.list("innodbclusters")]
     except (NotFound, Forbidden):

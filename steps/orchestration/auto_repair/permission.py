@@ -12,9 +12,8 @@ from steps.cluster.locks import cluster_lock
 from steps.cluster.model.client import Kube
 from steps.cluster.model.policy.auto_repair import AUTO_REPAIR, CURES, RUNBOOKS, RepairPolicy
 from steps.cluster.model.policy.declared import with_declared
-from steps.cluster.model.policy.settings import SETTINGS, is_switched_off
+from steps.cluster.model.policy.settings import SETTINGS, is_switched_off, kill_switch_in
 from steps.cluster.model.resource import Cluster
-from steps.core.documents import lookup
 from steps.core.runbook import declarations
 from steps.orchestration.incidents.own_runs import DRAIN, active_run
 from steps.orchestration.incidents.targets import why_excluded
@@ -25,7 +24,7 @@ def automatic_refusals(kube: Kube, name: str, runbook: str, own_run: str = "") -
     """Return the reasons why `runbook` must not change a cluster automatically now."""
     cluster = with_declared(kube, kube.cluster(name), strict=True)
     policy, reasons = RepairPolicy.of(cluster), [why_excluded(cluster)]
-    if is_switched_off(lookup(kube.find("configmaps", SETTINGS), "data", AUTO_REPAIR)):
+    if is_switched_off(kill_switch_in(kube.find("configmaps", SETTINGS), AUTO_REPAIR)):
         reasons.append(f"the kill switch {AUTO_REPAIR} in ConfigMap {SETTINGS} is off")
     if runbook not in policy.runbooks:
         reasons += [f"the annotation {RUNBOOKS} does not allow {runbook}", *policy.problems]

@@ -8,6 +8,7 @@ import re
 from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.config_maps import BinaryKeys, config_map_data
 from steps.clients.kube.metadata import Meta
 from steps.cluster.model.client import Kube
 from steps.cluster.model.policy.settings import SETTINGS
@@ -75,7 +76,11 @@ class Settings:
 def read_settings(kube: Kube) -> Settings:
     settings = kube.find("configmaps", SETTINGS) or {"metadata": {}}
     secret_name = Meta(settings).annotations.get(RENAMED, NOTIFY_SECRET)
-    return parse(kube.find("secrets", secret_name), settings.get("data") or {}, secret_name)
+    try:
+        values = config_map_data(settings)
+    except BinaryKeys as error:
+        values = error.readable  # Notifications must still be sent, including those about this error.
+    return parse(kube.find("secrets", secret_name), values, secret_name)
 
 
 def parse(secret: Object | None, values: dict[str, str], name: str = NOTIFY_SECRET) -> Settings:

@@ -11,6 +11,7 @@ import re
 from contextlib import closing
 from datetime import timedelta
 
+from steps.clients.kube.config_maps import config_map_data
 from steps.clients.kube.installation import installation_id
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import template_of
@@ -35,7 +36,7 @@ def prune_reports(kube: Kube) -> list[tuple[str, Finding]]:
     if not os.environ.get("S3_BUCKET"):
         return []
     try:
-        settings = (kube.find("configmaps", CONFIG_MAP) or {}).get("data") or {}
+        settings = config_map_data(kube.find("configmaps", CONFIG_MAP), [_SETTING])
         days = settings.get(_SETTING, "").strip() or "0"
         if not re.fullmatch("[0-9]{1,5}", days):
             action = f"set {_SETTING} in the ConfigMap {CONFIG_MAP} to a number of days, or to 0 to keep all reports"

@@ -13,6 +13,7 @@ from steps.backups.mirror.checks import check_mirrors
 from steps.backups.status.backups import backup_status, read_backups
 from steps.backups.status.last_run import last_backup_runs
 from steps.backups.status.max_age import read_backup_limit
+from steps.clients.kube.config_maps import NOT_TEXT, BinaryKeys, config_map_data
 from steps.clients.kube.workflows import NOT_COMPLETED, is_over
 from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster.health.declared import judge_missing
@@ -21,6 +22,7 @@ from steps.cluster.model import client
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import CREATED_BY_ANNOTATION, SCRATCH_LABEL
 from steps.cluster.model.policy.declared import Declarations, read_declarations
+from steps.cluster.model.policy.settings import SETTINGS
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.old_volumes import clusters_with_claims
 from steps.cluster.state.facts.values import Note
@@ -32,6 +34,7 @@ from steps.core.outputs import write_outputs
 from steps.core.parameters import NAMESPACE_NAME
 from steps.core.runbook import effect_of, lock_owner
 from steps.core.submission import submit
+from steps.core.text import join_names
 from steps.orchestration.auto_repair.start import start_after_check
 from steps.orchestration.diagnosis.deleted import deleted_cluster, lost_cluster
 from steps.orchestration.incidents.new_primary import notice_new_primary
@@ -81,6 +84,7 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     missing = _missing_clusters(kube, declarations, existing)
     missing += triggers.check(kube, os.environ.get("TIPHYS_WORKFLOW", ""))
     missing += mirrors
+    missing += _unreadable_settings(kube)
     missing += prune_reports(kube)
     for name, finding in missing:
         log_finding(name, finding)
@@ -134,6 +138,18 @@ def _not_checked(cluster: str, error: StepError) -> Finding:
 
 
 @short_time_limits()
+def _unreadable_settings(kube: Kube) -> list[tuple[str, Finding]]:
+    try:
+        config_map_data(kube.find("configmaps", SETTINGS))
+    except BinaryKeys as error:
+        seen = f"{join_names(error.keys)} cannot be read: {NOT_TEXT}"
+        means = "a kill switch counts as off, and other settings are not applied"
+        return [(SETTINGS, Finding("settings", WARNING, seen, means, "save each value as UTF-8, and set it again"))]
+    except StepError as error:
+        log("warning-given", message=f"ConfigMap {SETTINGS} could not be checked: {error}")
+    return []
+
+
 def _missing_clusters(kube: Kube, declarations: Declarations, existing: list[Cluster]) -> list[tuple[str, Finding]]:
     """Report the clusters of which only volumes or a declaration remain. An undeclared one may be gone on purpose."""
     declared = declarations.missing(existing)

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.config_maps import config_map_data
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
@@ -166,7 +167,7 @@ def _start(
 
 def _read_settings(kube: Kube) -> AlertSettings:
     try:
-        data = (kube.find("configmaps", MAPPING) or {}).get("data")
+        data = config_map_data(kube.find("configmaps", MAPPING))
         if not data:
             return AlertSettings()
         return parse_settings(data, rules.decode((kube.find("configmaps", RULES) or {}).get("data") or {}))

@@ -26,6 +26,7 @@ from steps.backups.mirror.location import Location, LocationOptions
 from steps.backups.scratch.cluster import scratch_name
 from steps.backups.scratch.records import ORDER, UserQuery, VerificationRequest, now, seconds_between
 from steps.backups.scratch.spec import stored_spec
+from steps.clients.kube.config_maps import config_map_data
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectNotFound
 from steps.cluster.model import client
@@ -119,6 +120,8 @@ def verify_prepare(options: VerifyPrepareOptions) -> VerifyPrepareOutputs:
     """Find the backup, read the user-defined queries and validate all parameters before anything is created."""
     namespace, cluster = options.namespace, options.cluster
     check_comparison(cluster, options.mode, options.compare, options.compare_server, options.rate_limit)
+    if options.queries and options.mode == "objects":
+        raise BadParameters("mode=objects restores nothing, so it cannot run queries. Omit `queries` or `mode`.")
     accept_unencrypted(options.accept, options.backup)
     kube = client.connect(namespace)
     # Reject an invalid duration now, rather than after the restore.
@@ -273,7 +276,7 @@ def read_queries(kube: Kube, cluster: str, name: str | None) -> tuple[str, list[
     """Return the name of the ConfigMap with the user's queries ("" if there is none), and the queries.
 
     Raises:
-        BadParameters: The named ConfigMap does not exist, or a query in it is invalid.
+        BadParameters: The named ConfigMap does not exist or has no queries, or a key or query is invalid.
     """
     config_map_name = name or cluster + verify_queries.SUFFIX
     found = kube.find("configmaps", config_map_name)
@@ -283,7 +286,10 @@ def read_queries(kube: Kube, cluster: str, name: str | None) -> tuple[str, list[
                 f"There is no ConfigMap {name} in namespace {kube.namespace}. Create it, or omit `queries`."
             )
         return "", []
-    return config_map_name, verify_queries.parse_queries(found.get("data") or {}, f"ConfigMap {config_map_name}")
+    queries = verify_queries.parse_queries(config_map_data(found), f"ConfigMap {config_map_name}")
+    if name and not queries:
+        raise BadParameters(f"ConfigMap {name} has no queries. Add a key with a list of queries, or omit `queries`.")
+    return config_map_name, queries
 
 
 def moment_of(request: VerificationRequest) -> datetime:

@@ -9,9 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
+from steps.clients.kube.api import Object
+from steps.clients.kube.config_maps import NOT_TEXT, BinaryKeys, config_map_data
 from steps.clients.kube.errors import Forbidden
 from steps.cluster.model.client import Kube
-from steps.cluster.model.policy.declaration import DRILLS, Declaration, parse_declaration, standard_value
+from steps.cluster.model.policy.declaration import DRILLS, PROTECTED, Declaration, parse_declaration, standard_value
 from steps.cluster.model.policy.own_keys import effective_labels
 from steps.cluster.model.policy.production import is_production, is_protected
 from steps.cluster.model.resource import Cluster
@@ -35,6 +37,15 @@ class Declarations:
     @classmethod
     def parse(cls, data: Mapping[str, str] | None) -> Declarations:
         return cls({name: parse_declaration(text) for name, text in sorted((data or {}).items())})
+
+    @classmethod
+    def of(cls, config_map: Object | None) -> Declarations:
+        """Parse the ConfigMap. An entry that is not text protects its cluster, and does not affect the others."""
+        try:
+            return cls.parse(config_map_data(config_map))
+        except BinaryKeys as error:
+            unreadable = Declaration(labels={PROTECTED: "on"}, problems=[NOT_TEXT])
+            return cls({**cls.parse(error.readable).entries, **dict.fromkeys(error.keys, unreadable)})
 
     def apply(self, cluster: Cluster) -> Cluster:
         """Return a cluster with standard spellings in its labels, and with its declared labels and annotations added.
@@ -106,7 +117,7 @@ def read_declarations(kube: Kube) -> Declarations:
         config_map = kube.find("configmaps", CONFIG_MAP)
     except Forbidden as error:
         return Declarations(error=str(error))
-    return Declarations.parse((config_map or {}).get("data"))
+    return Declarations.of(config_map)
 
 
 def with_declared(kube: Kube, cluster: Cluster, *, strict: bool = False) -> Cluster:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import date
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.config_maps import config_map_data
 from steps.clients.kube.fields import invalid_fields
 from steps.cluster.model.client import Kube
 from steps.cluster.model.spec.copy import spec_for
@@ -79,8 +80,8 @@ def read_profiles(kube: Kube, names: str, *, optional: bool = False) -> Profiles
     Raises:
         BadParameters: One of them is invalid, or is missing although it is not `optional`.
     """
-    texts = BUILT_IN | (lookup(kube.find("configmaps", PROFILES), "data") or {})
     wanted = [name for name in names.split(",") if name]
+    texts = BUILT_IN | config_map_data(kube.find("configmaps", PROFILES), [DEFAULT, *wanted])
     missing = [name for name in wanted if name not in texts]
     if missing and not optional:
         raise BadParameters(
