@@ -102,7 +102,8 @@ def check(kube: Kube, part: Upstream, found: Controllers) -> Finding:
         if problems:
             fixed = ".".join(map(str, max(problem.fixed for problem in problems)))
             effects = "; ".join(problem.effect for problem in problems)
-            return Finding(name, WARNING, f"{location}: {effects}", (f"upgrade it to {fixed} or later",))
+            level = ERROR if any(problem.is_fatal for problem in problems) else WARNING
+            return Finding(name, level, f"{location}: {effects}", (f"upgrade it to {fixed} or later",))
     return Finding(name, OK, location + _untested(part, installed))
 
 

@@ -10,11 +10,12 @@ Version = tuple[int, ...]
 
 @dataclass(frozen=True)
 class KnownProblem:
-    """A problem of all versions from `first` up to, but not including, `fixed`."""
+    """A problem of all versions from `first` up to, but not including, `fixed`. A fatal one is an error."""
 
     first: Version
     fixed: Version
     effect: str
+    is_fatal: bool = False
 
 
 @dataclass(frozen=True)
@@ -32,7 +33,7 @@ class Upstream:
         kinds: The kinds that Tiphys uses.
         install_commands: Commands that install `version`.
         lacked: Explanation of why versions before `oldest` do not work, or "".
-        problems: Known problems of supported versions.
+        problems: Known problems of versions since `oldest`.
     """
 
     name: str
@@ -54,6 +55,8 @@ _OPEN_TEMPLATES = (
     "Argo Server shows templates without a valid token (CVE-2026-28229), and podSpecPatch bypasses "
     "templateReferencing (CVE-2026-31892)"
 )
+_LOST_LOCKS = "a restart of the controller releases the locks of running runbooks (argoproj/argo-workflows#16160)"
+_LOST_SLOT = "a slot is lost if its ConfigMap cannot be read when a run ends (argoproj/argo-workflows#16405)"
 
 WORKFLOWS = Upstream(
     name="Argo Workflows",
@@ -76,6 +79,10 @@ WORKFLOWS = Upstream(
         KnownProblem((4, 0, 0), (4, 0, 2), _OPEN_TEMPLATES),
         KnownProblem((3, 7, 0), (3, 7, 14), _CRASH),
         KnownProblem((4, 0, 0), (4, 0, 5), _CRASH),
+        KnownProblem((3, 7, 0), (3, 7, 15), _LOST_LOCKS, is_fatal=True),
+        KnownProblem((4, 0, 0), (4, 0, 6), _LOST_LOCKS, is_fatal=True),
+        KnownProblem((3, 7, 0), (3, 7, 17), _LOST_SLOT),
+        KnownProblem((4, 0, 0), (4, 0, 8), _LOST_SLOT),
     ),
 )
 EVENTS = Upstream(

@@ -282,6 +282,9 @@ def test_architecture_example_is_taken_from_the_source() -> None:
 def test_install_instructions_have_the_required_versions_and_the_current_image_tag(page: str) -> None:
     text = (PROJECT / page).read_text()
     oldest = {"Kubernetes": upstream.KUBERNETES_OLDEST, **{part.name: part.oldest for part in upstream.ALL}}
+    argo = [problem.fixed for problem in upstream.WORKFLOWS.problems if problem.is_fatal]
+    assert " or ".join(f"{'.'.join(map(str, numbers))}+" for numbers in argo) in text
+    oldest[upstream.WORKFLOWS.name] = min(argo)
     for name, numbers in oldest.items():
         assert re.search(rf"{name}(?:[^|]* \|)? {'.'.join(map(str, numbers))}\+", text), name
     assert set(re.findall(r"tiphys-step:(\S+)", text)) == {version("tiphys")}

@@ -63,8 +63,14 @@ def test_controller_is_checked_for_readiness_version_and_namespace(kube: Kube) -
     assert level == "error" and "older than 3.7" in text
     for version in ("v3.7.0", "v3.7.13", "v4.0.0", "v4.0.4"):
         level, text = check(f"workflow-controller:{version}")
-        assert level == "warning" and "CVE-2026-40886" in text
-    for version in ("v3.7.14", "v3.7.15", "v4.0.5", "v5.0.0", "v3.7", "latest"):
+        assert level == "error" and "CVE-2026-40886" in text
+    for version in ("v3.7.14", "v4.0.5"):
+        level, text = check(f"workflow-controller:{version}")
+        assert level == "error" and "releases the locks" in text
+    for version in ("v3.7.15", "v3.7.16", "v4.0.6", "v4.0.7"):
+        level, text = check(f"workflow-controller:{version}")
+        assert level == "warning" and "a slot is lost" in text
+    for version in ("v3.7.17", "v4.0.8", "v4.1.0", "v5.0.0", "v3.7", "latest"):
         assert check(f"workflow-controller:{version}")[0] == "ok"
     assert check("workflow-controller:v4.1.2", 1, "--namespaced")[0] == "ok", (
         "the controller runs in the installation's namespace"
