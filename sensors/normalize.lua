@@ -95,6 +95,10 @@ function forms.version(text)
   return text:match("^[vV](%d.*)$") or text
 end
 
+-- The IETF draft of the header sends a key in double quotes, and many clients omit them.
+local keys = type(event.header) == "table" and event.header["Idempotency-Key"]
+if type(keys) == "table" and type(keys[1]) == "string" then keys[1] = keys[1]:match('^"([^"]*)"$') or keys[1] end
+
 for name, value in pairs(type(event.body) == "table" and event.body or {}) do
   local form = form_of[name]
   if value == 0 or value == 1 then value = value == 0 and "0" or "1" end

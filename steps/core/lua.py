@@ -14,7 +14,7 @@ _thread_local = threading.local()
 
 @cache
 def has_luajit() -> bool:
-    """Return whether LuaJIT is installed. The step image has it, but lupa's wheel for Apple silicon does not."""
+    """Return whether LuaJIT is installed. The step image has it, but lupa's wheels for macOS do not."""
     return find_spec("lupa.luajit21") is not None
 
 

@@ -20,8 +20,9 @@ CONFLICT_SECONDS = 10.0
 
 
 def normalize_key(typed: str) -> str:
-    """Return a key as it appears in the name of its run. sensors/event.lua does the same."""
-    return re.sub("[_.]", "-", typed.lower())
+    """Return a key as it appears in the name of its run. The Sensors' Lua code does the same."""
+    unquoted = re.sub(r'"([^"]*)"\Z', r"\1", typed)
+    return re.sub("[_.]", "-", unquoted.lower())
 
 
 def resolve_name(cluster: Cluster, typed: str) -> str:

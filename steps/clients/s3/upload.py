@@ -191,8 +191,9 @@ class Upload:
     def _refresh_etags(self, request: dict[str, str]) -> None:
         """A part's first attempt can replace its retry. The content is the same, but with KMS, the ETag is not."""
         with suppress(StepError), translate_errors("list parts", self.bucket.name):  # The policy need not allow this.
-            for part in self.bucket.client.list_parts(**request).get("Parts", []):
-                self._parts[part["PartNumber"] - 1]["ETag"] = part["ETag"]
+            for page in self.bucket.client.get_paginator("list_parts").paginate(**request):
+                for part in page.get("Parts", []):
+                    self._parts[part["PartNumber"] - 1]["ETag"] = part["ETag"]
 
     def abort(self) -> None:
         """Discard the uploaded parts. Errors are only logged, so that they do not hide the original error."""

@@ -78,6 +78,13 @@ def _needed_names(cluster: Cluster) -> Iterator[tuple[str, str]]:
     yield from (("Secret", secret) for secret in _password_keys(name))
     yield "PodDisruptionBudget", f"{name}-pdb"
     yield "RoleBinding", f"{name}-sidecar-rb"
+    yield "RoleBinding", f"{name}-switchover-rb"  # The operators of 2026 create this pair for each cluster.
+    yield "ServiceAccount", f"{name}-switchover-sa"
+    for replicas in cluster.spec.get("readReplicas") or []:
+        stateful_set = f"{name}-{replicas.get('name')}"
+        yield "StatefulSet", stateful_set
+        yield "Service", names.servers_service(stateful_set)
+        yield "ConfigMap", names.config_map(stateful_set)
     yield "ConfigMap", names.config_map(name)
     yield "ConfigMap", f"{name}-componentconf"
     yield "ConfigMap", f"{name}-logs-config"

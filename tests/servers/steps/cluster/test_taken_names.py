@@ -70,6 +70,7 @@ def test_deployment_names_every_object_in_the_way_and_creates_nothing(kube, dry_
         *("StatefulSet shop", "Service shop", "Service shop-instances", "Deployment shop-router", "Pod shop-2"),
         *("Secret shop-backup", "Secret shop-privsecrets", "Secret shop-router", "ConfigMap shop-initconf"),
         *("PodDisruptionBudget shop-pdb", "ServiceAccount shop-sidecar-sa", "RoleBinding shop-sidecar-rb"),
+        *("ServiceAccount shop-switchover-sa", "RoleBinding shop-switchover-rb"),
     ]
     for each in taken:
         add(kube, *each.split())
@@ -85,6 +86,14 @@ def test_name_of_another_cluster_is_taken_before_its_objects_exist(kube, first, 
     existing(kube, first)
     with pytest.raises(Refused, match=rf"Service shop-instances \(of InnoDBCluster {first}\)"):
         plan_cluster(kube, second, REQUEST)
+
+
+def test_read_replica_cannot_take_the_objects_of_another_cluster(kube):
+    existing(kube, "shop-reports")
+    planned = new_cluster("shop", REQUEST)
+    planned["spec"]["readReplicas"] = [{"name": "reports", "baseServerId": 7}]
+    with pytest.raises(Refused, match=r"StatefulSet shop-reports .*shop-reports-instances .*shop-reports-initconf"):
+        taken_names.require_free_names(kube, planned)
 
 
 def test_similar_name_of_another_kind_is_free(kube):

@@ -93,7 +93,7 @@ def values_at(node: Any, key: str) -> list[Any]:
 
 
 def test_lint_finds_nothing(helm: Helm) -> None:
-    assert "0 chart(s) failed" in helm.run("lint", "--strict", CHART, values=CUSTOM)
+    assert "0 chart(s) failed" in helm.run("lint", "--strict", "--with-subcharts", CHART, values=CUSTOM)
 
 
 def test_defaults_equal_the_team_kit_of_the_installer(helm: Helm) -> None:

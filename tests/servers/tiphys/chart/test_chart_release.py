@@ -39,7 +39,7 @@ def test_upgrade_and_rollback_keep_the_kill_switch_and_the_journals(helm: Helm, 
     call(own_api, "POST", "/api/v1/namespaces", {"metadata": {"name": "team-a"}})
     everything = {"events": {"enabled": True}, "nodePermissions": {"enabled": True}}
     notes = run("install", "tiphys", CHART, helm.image, "--disable-openapi-validation", **everything)
-    assert "tiphys doctor -n team-a" in notes
+    assert "tiphys doctor -n team-a" in notes and "0.2.0" not in notes
     assert max(versions("workflowtemplates")) < min(versions("cronworkflows"))
     release = call(own_api, "GET", f"{CORE}/secrets/sh.helm.release.v1.tiphys.v1")["data"]["release"]
     assert len(base64.b64decode(release)) < MIB * 0.75, "the release is close to the size limit of a Secret"

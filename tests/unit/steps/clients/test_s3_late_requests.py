@@ -49,7 +49,8 @@ def test_upload_that_was_aborted_elsewhere_is_not_completed_again(client):
 
 def test_part_that_its_first_attempt_replaced_is_completed_with_the_new_etag(client):
     client.complete_multipart_upload.side_effect = [refusal("InvalidPart", 400), {}]
-    client.list_parts.return_value = {"Parts": [{"PartNumber": 1, "ETag": "retry"}, {"PartNumber": 2, "ETag": "late"}]}
+    pages = [{"Parts": [{"PartNumber": 1, "ETag": "retry"}]}, {"Parts": [{"PartNumber": 2, "ETag": "late"}]}]
+    client.get_paginator("list_parts").paginate.return_value = pages
     upload_two_parts(client)
     parts = client.complete_multipart_upload.call_args.kwargs["MultipartUpload"]["Parts"]
     assert [part["ETag"] for part in parts] == ["retry", "late"]
@@ -57,6 +58,6 @@ def test_part_that_its_first_attempt_replaced_is_completed_with_the_new_etag(cli
 
 def test_replaced_part_is_a_temporary_error_if_parts_may_not_be_listed(client):
     client.complete_multipart_upload.side_effect = refusal("InvalidPart", 400)
-    client.list_parts.side_effect = refusal("AccessDenied", 403)
+    client.get_paginator("list_parts").paginate.side_effect = refusal("AccessDenied", 403)
     with pytest.raises(Temporary, match="InvalidPart"):
         upload_two_parts(client)

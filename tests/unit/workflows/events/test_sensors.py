@@ -97,7 +97,7 @@ def test_idempotency_key_is_the_suffix_of_the_run_name(runbook: Runbook) -> None
     assert len(f"{runbook.name}-") + 40 <= 63
 
 
-@pytest.mark.parametrize("key", ["72D3162E-CC78-11E3-81AB-4C9367DC0958", "Release_1.2"])
+@pytest.mark.parametrize("key", ["72D3162E-CC78-11E3-81AB-4C9367DC0958", "Release_1.2", f'"{"a" * 40}"'])
 def test_sensor_and_command_line_give_a_key_the_same_name(key: str) -> None:
     longest = max(RUNBOOKS, key=lambda runbook: len(runbook.name))
     name = started(longest, good_body(longest), key)["metadata"]["name"]
@@ -122,7 +122,7 @@ def test_event_sources_drop_null_before_any_change() -> None:
 
 
 @EACH
-@pytest.mark.parametrize("key", ["", "-a", "a-", "a.", "a b", "a\n", "ä", "x" * 41, "{{workflow.name}}"])
+@pytest.mark.parametrize("key", ["", "-a", "a-", "a.", "a b", "a\n", "ä", '"a', '""', "x" * 41, "{{workflow.name}}"])
 def test_a_bad_key_is_refused(runbook: Runbook, key: str) -> None:
     assert "Idempotency-Key" in reason(runbook, good_body(runbook), key)
 
