@@ -352,16 +352,17 @@ def report(
     """Download the report of run NAME."""
     import shutil
 
-    from tiphys.runs.reports import fetch, written
+    from tiphys.runs.reports import written
 
     name = keys.resolve_name(cluster, name)
-    run = cluster.workflow(name)
-    paths = {path.name: path for path in fetch(cluster, run, out or Path("out") / name, endpoint)}
+    run, files = _download_report(cluster, name, out or Path("out") / name, endpoint)
+    paths = {path.name: path for path in files}
     if as_json:
         click.echo(_find_file(paths, "report.json").read_text())
         return
-    if "report.html" not in paths and not (html or show):
+    if run:
         _print_summary(run, leave_out=("report",))
+    if "report.html" not in paths and not (html or show):
         click.echo("\n".join(map(str, paths.values())))
         return
     page = _find_file(paths, "report.html")
@@ -369,13 +370,32 @@ def report(
         with written("--html"):
             html.parent.mkdir(parents=True, exist_ok=True)
             page = Path(shutil.copyfile(page, html))
-    _print_summary(run, leave_out=("report",))
     for path in [page, *(path for path in paths.values() if path.suffix != ".html")]:
         click.echo(path)
     if show:
         import webbrowser
 
         webbrowser.open(page.absolute().as_uri())
+
+
+def _download_report(
+    cluster: Cluster, name: str, folder: Path, endpoint: str | None
+) -> tuple[Object | None, list[Path]]:
+    """Return a run and the files of its report. The run is None if its Workflow has expired or was deleted."""
+    from tiphys.runs.reports import fetch, fetch_stored
+
+    try:
+        run = cluster.workflow(name)
+    except NotFound as missing:
+        try:
+            files = fetch_stored(cluster, name, folder, endpoint)
+        except ToolError as error:
+            raise NotFound(f"{missing.message}. A stored report could not be fetched: {error.message}") from error
+        if not files:
+            raise
+        click.echo(f"The Workflow {name} no longer exists. This report is from the bucket.", err=True)
+        return None, files
+    return run, fetch(cluster, run, folder, endpoint)
 
 
 def _find_file(paths: dict[str, Path], name: str) -> Path:

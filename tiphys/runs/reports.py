@@ -13,9 +13,10 @@ from steps.backups.sealed_report import SEALED, open_files
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import nodes_of
 from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.inventory import list_objects
 from steps.core.errors import StepError
 from tiphys.argo.nodes import phase_of
-from tiphys.clients.cluster import Cluster
+from tiphys.clients.cluster import Cluster, safe
 from tiphys.clients.keyring import read_keyring
 from tiphys.clients.s3 import reports_bucket
 from tiphys.errors import ToolError
@@ -91,12 +92,38 @@ def fetch(cluster: Cluster, workflow: Object, folder: Path, endpoint: str | None
             paths.append(path)
             if artifact.file == PAGE:
                 paths += _fetch_linked_pages(bucket.root(bucket.name), artifact.key, folder)
-    return _with_row_values(cluster, paths) if folder / SEALED in paths else paths
+    return _with_row_values(cluster, paths)
+
+
+def fetch_stored(cluster: Cluster, name: str, folder: Path, endpoint: str | None = None) -> list[Path]:
+    """Download the report of a run whose Workflow is gone, and return its files, if the bucket has any.
+
+    If several runs have had this name, the newest report is used.
+    """
+    paths = []
+    with reports_bucket(cluster, endpoint) as bucket, written("--out"):
+        stored = [each for each in list_objects(bucket, f"{safe(name, 'run')}/") if _is_report(each.key)]
+        if not stored:
+            return []
+        newest = PurePosixPath(max(stored, key=lambda each: each.modified).key).parent
+        folder.mkdir(parents=True, exist_ok=True)
+        for key in (PurePosixPath(each.key) for each in stored):
+            if key.parent == newest:
+                paths.append(folder / key.name)
+                paths[-1].write_bytes(bucket.get(str(key)))
+        paths += _fetch_linked_pages(bucket, str(newest / PAGE), folder)
+    return _with_row_values(cluster, paths)
+
+
+def _is_report(key: str) -> bool:
+    return PurePosixPath(key).name.startswith(REPORT_NAMES)
 
 
 def _with_row_values(cluster: Cluster, paths: list[Path]) -> list[Path]:
     """Replace the encrypted file with its content. Without the key, only print a warning."""
-    sealed = next(path for path in paths if path.name == SEALED)
+    sealed = next((path for path in paths if path.name == SEALED), None)
+    if sealed is None:
+        return paths
     try:
         with written("--out"):
             opened = open_files(sealed, read_keyring(cluster, "it is encrypted"))

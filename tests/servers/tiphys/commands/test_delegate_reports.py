@@ -169,3 +169,11 @@ def test_doctor_warns_about_a_key_that_reaches_backups(team, bucket, environment
     assert wide.level == "warning" and "read backups, delete backups, read binlogs" in wide.text
     assert "read temporary dumps" in wide.text
     assert list(bucket.keys("")) == ["backups/a/tiphys.json"]
+
+
+def test_report_outlives_its_workflow(team, bucket, tmp_path):
+    for file in FILES:
+        bucket.put(f"{FOLDER}/{file}", file.encode())
+    assert "from the bucket" in tiphys("report done -n orders")
+    assert [(tmp_path / "out/done" / file).read_text() for file in FILES] == list(FILES)
+    assert "no run don in namespace orders" in tiphys("report don -n orders", code=1)
