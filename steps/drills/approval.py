@@ -15,8 +15,9 @@ def drill_approval(approve: str) -> None:
     """Continue if the drill was approved with YES, and refuse otherwise."""
     if approve != "YES":
         raise Refused(
-            f"The run was not approved: approve is {approve!r}, expected 'YES'. An approval that times out counts "
-            "as NO. Nothing was changed."
+            f"The run was not approved: approve is {approve!r}, expected 'YES'. Resume in the top bar of the Argo UI "
+            "answers NO, and so does a timeout. Nothing was changed. To ask again, resubmit the run. Then click its "
+            "node form, choose Resume in that panel, and set approve to YES."
         )
     approved_plan.confirm()
     answered_run.record()

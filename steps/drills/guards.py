@@ -90,7 +90,7 @@ def describe_plan(facts: DrillFacts, fault: Fault, action: str, *, dry_run: bool
         checks.append(facts.comparison.summary())
     approval = " The drill requires approval because this is a production cluster." if facts.production else ""
     opening = f"{DRY_RUN} Plan for" if dry_run else "Plan for"
-    return f"{opening} cluster {facts.cluster}: {action}.{approval} Checked: {'; '.join(checks)}."
+    return f"{opening} cluster {facts.cluster}: {action}. {fault.impact}{approval} Checked: {'; '.join(checks)}."
 
 
 def read_facts(

@@ -232,6 +232,7 @@ def _by_field(values: dict[str, Any]) -> dict[str, Any]:
 
 def _target_to_json(target: Target) -> dict[str, Any]:
     values = {STORED_NAMES.get(name, name): value for name, value in dataclasses.asdict(target).items()}
+    del values["preferred_pod"]  # The plan has it, and older releases reject an unknown key.
     return {**values, "also": [_target_to_json(other) for other in target.other_targets]}
 
 

@@ -441,5 +441,5 @@ class Drill:
             measurement.gaps.append(f"{failures} attempts to read the pods from the API server failed")
         if measurement.injection_error:
             measurement.gaps.append(f"the injection reported an error: {measurement.injection_error}")
-        outcomes = Counter(attempt.outcome.value for attempts in self._ledger.attempts("write") for attempt in attempts)
+        outcomes = Counter(attempt.outcome.value for attempts in measurement.of_kind("write") for attempt in attempts)
         log("writes-measured", **outcomes)

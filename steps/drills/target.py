@@ -51,6 +51,7 @@ def choose_target(context: FaultContext, fault: Fault, topology: Topology) -> Ta
     primary = primary_of(topology)
     member = fault.target_member(topology) or primary
     pod = context.kube.get("pods", member.pod)
+    preferred = fault.preferred_primary(context, topology)
     return Target(
         pod=member.pod,
         server=member.id,
@@ -60,7 +61,8 @@ def choose_target(context: FaultContext, fault: Fault, topology: Topology) -> Ta
             for other in fault.other_members(topology)
         ),
         outage=fault.outage,
-        preferred_primary=fault.preferred_primary(context, topology),
+        preferred_primary=preferred,
+        preferred_pod=next((each.pod for each in topology.members if each.id == preferred), ""),
         grace_seconds=int(pod["spec"].get("terminationGracePeriodSeconds", 30)),
         process=fault.process(context, topology),
         primary="" if member.id == primary.id else primary.id,

@@ -95,7 +95,7 @@ def suggest_protection(cluster: Cluster) -> list[Finding]:
         return []
     command = kubectl(f"label innodbcluster {cluster.name} {PROTECTED}=on")
     seen = f"most runbooks change this production cluster without approval; to require one, run `{command}`"
-    return [Finding("approvals", OK, seen)]
+    return [Finding("approvals", OK, seen, is_suggestion=True)]
 
 
 def judge_missing(declarations: Declarations, clusters: Sequence[Cluster]) -> list[tuple[str, Finding]]:

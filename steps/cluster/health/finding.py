@@ -25,6 +25,7 @@ class Finding:
         advice: The recommended actions as data, best first. The default is `run`, as something that a person must do.
         waits: Whether `run` only asks a person to wait.
         needs_namespace: Whether `run` ends with a kubectl command that has no namespace yet.
+        is_suggestion: Whether `seen` describes a weakness that does not affect the cluster's health.
     """
 
     check: str
@@ -35,6 +36,7 @@ class Finding:
     advice: Sequence[Advice] = ()
     waits: bool = False
     needs_namespace: bool = False
+    is_suggestion: bool = False
 
     def __post_init__(self) -> None:
         if self.advice and not self.run:

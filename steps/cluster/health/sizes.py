@@ -53,7 +53,7 @@ def _no_request(cluster: Cluster, server: Server) -> list[Finding]:
         "the servers request no memory, so a node under pressure evicts them first; to plan a request, run "
         f"`{run.command(cluster.namespace)}`"
     )
-    return [Finding("memory request", OK, seen)]
+    return [Finding("memory request", OK, seen, is_suggestion=True)]
 
 
 def _small_pool(cluster: Cluster, server: Server, memory: int) -> list[Finding]:
@@ -69,7 +69,7 @@ def _small_pool(cluster: Cluster, server: Server, memory: int) -> list[Finding]:
         f"the buffer pool has {format_amount('memory', pool)}, with {format_amount('memory', memory)} of memory and "
         f"{format_amount('memory', server.data_bytes)} of data; to enlarge it, run {' and then '.join(commands)}"
     )
-    return [Finding("buffer pool", OK, seen)]
+    return [Finding("buffer pool", OK, seen, is_suggestion=True)]
 
 
 def _majority_in_one_zone(placement: Placement) -> list[Finding]:
@@ -84,4 +84,4 @@ def _majority_in_one_zone(placement: Placement) -> list[Finding]:
         f"{count} of {servers} servers are in the zone {zone}, so its failure would end the quorum; the nodes are in "
         f"{zones} zones, but a server with a zonal volume moves only if it is rebuilt"
     )
-    return [Finding("zones", OK, seen)]
+    return [Finding("zones", OK, seen, is_suggestion=True)]

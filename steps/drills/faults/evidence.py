@@ -31,6 +31,7 @@ class Target:
         initial_pod: Sample of the pod before the fault.
         server_started: Start time of mysqld in seconds relative to the start of the measurement, or None if unknown.
         preferred_primary: `server_uuid` of the member to promote. Empty if the group elects the new primary.
+        preferred_pod: Pod name of that member.
         grace_seconds: The pod's termination grace period.
         process: The mysqld process, for faults that must find it again later.
         primary: `server_uuid` of the primary. Empty if the target is the primary.
@@ -50,6 +51,7 @@ class Target:
     primary: str = ""
     other_targets: tuple[Target, ...] = ()
     outage: bool = False
+    preferred_pod: str = ""
 
     @property
     def all_targets(self) -> tuple[Target, ...]:

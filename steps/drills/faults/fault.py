@@ -50,6 +50,7 @@ class Fault:
     Attributes:
         name: Value of the `fault` parameter that selects this fault.
         event: Past-tense description for the report, such as "the primary was killed".
+        impact: What clients will notice, as a sentence for the plan that is approved.
         removes_member: Whether the fault temporarily removes a member, in which case the rest must keep quorum.
         outage: Whether the fault removes quorum and blocks all writes until the group is repaired. Such a fault
             requires `allow-outage`, and the no-quorum and no-primary abort limits do not apply to it.
@@ -58,6 +59,7 @@ class Fault:
 
     name = ""
     event = ""
+    impact = "Writes fail until another member is the primary, and the primary's clients must reconnect."
     removes_member = True
     has_duration = False
     outage = False

@@ -21,6 +21,7 @@ from steps.drills.faults.fault import KILL, Fault, FaultContext, pid_file, signa
 class Outage(Fault):
     """Base class for faults that remove quorum."""
 
+    impact = "All writes fail until the group is repaired, and clients must reconnect."
     outage = True
     meaning = ""
     """Description of the impact on clients, shown in the drill's plan."""

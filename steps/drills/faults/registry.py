@@ -30,10 +30,11 @@ class Switchover(Fault):
 
     name = "switchover"
     event = "the primary handed over to another member"
+    impact = "Writes pause for about a second, and the primary's clients must reconnect."
     removes_member = False
 
     def describe(self, target: Target) -> str:
-        return f"group_replication_set_as_primary({target.preferred_primary!r}) on {target.pod}; no server stops"
+        return f"switch the primary from {target.pod} to {target.preferred_pod}; no server stops"
 
     def preferred_primary(self, context: FaultContext, topology: Topology) -> str:
         """Return the ID of the ONLINE secondary that switch-primary would rank highest."""

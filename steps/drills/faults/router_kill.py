@@ -26,6 +26,7 @@ class RouterKill(Fault):
 
     name = "router-kill"
     event = "a Router was killed"
+    impact = "The clients of that Router lose their connections, and must reconnect."
     removes_member = False
 
     def group_preconditions(self, topology: Topology) -> list[str]:

@@ -63,12 +63,9 @@ def charts(result: Result, width: float) -> str:
 
 def _badges(drawing: Drawing, result: Result, time: Scale, fault_at: float) -> float:
     """Draw a numbered badge for each observed event. The numbers match the report's timeline."""
-    events_by_time = sorted(
-        (event.at, index) for index, event in enumerate(result.timeline.moments) if event.at is not None
-    )
-    positions = [time(at - fault_at) for at, _ in events_by_time]
+    positions = [time(event.at - fault_at) for event in result.timeline.observed if event.at is not None]
     lanes = rows_without_overlap(positions, 18, 4)
-    for (_, index), x, lane in zip(events_by_time, positions, lanes, strict=True):
+    for index, (x, lane) in enumerate(zip(positions, lanes, strict=True)):
         y = 10 + lane * 18
         drawing.line(x, y, x, 10 + (max(lanes) + 1) * 18, "mark")
         drawing.badge(x, y, str(index + 1), "badge-dot")

@@ -64,7 +64,7 @@ def context(result: Result) -> dict[str, Any]:
         "tiles": tiles(result),
         "rows": rows(result),
         "segments": segments(result),
-        "unseen": [event for event in result.timeline.moments if event.at is None],
+        "unseen": [event for event in result.timeline.moments if event.at is None and event.note != NEVER_LOST],
         "advice": result.advice,
         "gain": lambda value: f"about {seconds(value)}" if value else "",
         # The SVG needs no further escaping, because `Drawing` escapes all text.
@@ -150,11 +150,11 @@ def _application_tile(result: Result, app: HttpAvailability) -> Tile:
 def rows(result: Result) -> list[Row]:
     """Return the observed failover events in chronological order, each with the phase that led up to it."""
     fault_at = result.measurement.injected_at or 0.0
-    numbered = {event.key: (index + 1, event) for index, event in enumerate(result.timeline.moments)}
+    numbered = {event.key: (number, event) for number, event in enumerate(result.timeline.observed, 1)}
     phases = result.timeline.phases
     end = max((phase.end for phase in phases), default=fault_at)
     span = max(end - fault_at, 1e-6)
-    _, first = numbered["injected"]
+    first = next(event for event in result.timeline.moments if event.key == "injected")
     timeline_rows = [Row(1, first.title, "0.00 s", "", first.note, key="injected")]
     for phase in phases:
         index, event = numbered[phase.key]

@@ -89,6 +89,12 @@ class Timeline:
         """Return the time of an event, or None if it was not observed."""
         return next((event.at for event in self.moments if event.key == key), None)
 
+    @property
+    def observed(self) -> list[Moment]:
+        """The observed events in chronological order, which is also the order of their numbers in the report."""
+        events = [event for event in self.moments if event.at is not None]
+        return sorted(events, key=lambda event: (event.at, _ORDER.index(event.key)))
+
     def phase(self, key: str) -> Phase | None:
         """Return the phase that ends with the event `key`, or None if that event was not observed."""
         return next((phase for phase in self.phases if phase.key == key), None)

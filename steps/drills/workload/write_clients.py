@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import select
 import threading
+import time
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
@@ -38,7 +39,7 @@ ANSWER_SECONDS = 2
 """Timeout for the response to a statement."""
 LATE_SECONDS = 30
 """Time to wait for a late response after a statement has timed out."""
-LAST_CALL_SECONDS = 0.5
+LAST_CALL_SECONDS = ANSWER_SECONDS
 """Time to wait for pending attempts when the measurement ends. Any that remain are recorded without an end time."""
 
 # A new primary does not hold queries on the Performance Schema, whatever the consistency level is.
@@ -127,6 +128,8 @@ class Client(threading.Thread):
         self._session_id = 0
         self._abandoned: dict[str, tuple[int, int]] = {}  # The session ID and attempt number, by server UUID.
         self._is_slow = False
+        self._is_writing = False
+        self._is_finished = False
 
     def run(self) -> None:
         due = self._clock() + self._offset
@@ -159,13 +162,18 @@ class Client(threading.Thread):
         self._stopped.set()
 
     def finish(self, timeout: float) -> ClientRecord:
-        """Wait up to `timeout` seconds for the client to stop, and return its record. A pending attempt is in doubt."""
+        """Wait up to `timeout` seconds for the client to stop, and return its record.
+
+        A pending write is in doubt only if it was sent. The client sends none afterwards.
+        """
         self.join(max(0.0, timeout))
+        self._is_finished = True  # `_begin_statement` sets and reads the two flags in the opposite order.
+        outcome = Outcome.IN_DOUBT if self._is_writing else Outcome.REFUSED
         under_way = self._under_way
         if self.is_alive() and under_way is not None:
             sequence, start = under_way
             record = replace(self.record, attempts=self.record.attempts[:sequence])
-            record.attempts.append(Attempt(sequence, start, None, Outcome.IN_DOUBT, 0, self._server))
+            record.attempts.append(Attempt(sequence, start, None, outcome, 0, self._server))
             return record
         return self.record
 
@@ -187,6 +195,7 @@ class Client(threading.Thread):
                 self._connection = self._connect()
                 connected = self._clock()
             self._wait_for_abandoned(self._connection)
+            self._begin_statement()
             sent = True
             self._connection.cmd_query(self._statement(sequence))
             if self.record.kind == "read":
@@ -210,11 +219,18 @@ class Client(threading.Thread):
         end = self._clock()
         self.record.attempts.append(Attempt(sequence, start, end, outcome, code, self._server, connected))
         self._under_way = None
+        self._is_writing = False
         if unanswered is not None:
             self._late.append(unanswered)
             threading.Thread(target=self._listen, args=(unanswered, sequence), daemon=True).start()
         if self._connection is None:
             self._server = ""
+
+    def _begin_statement(self) -> None:
+        """Raise `ReadTimeoutError` if `finish` has already reported that this attempt sent nothing."""
+        self._is_writing = self.record.kind == "write"
+        if self._is_finished:
+            raise ReadTimeoutError(errno=ER_QUERY_TIMEOUT)
 
     def _wait_for_abandoned(self, connection: Connection) -> None:
         """Wait until the server has finished this client's previous statement, or raise `ReadTimeoutError`.
@@ -337,5 +353,5 @@ class WorkloadClients:
         self._running.close()
         for client in self.clients:
             client.stop()
-        share = LAST_CALL_SECONDS / max(1, len(self.clients))
-        return [client.finish(share) for client in self.clients]
+        deadline = time.monotonic() + LAST_CALL_SECONDS
+        return [client.finish(deadline - time.monotonic()) for client in self.clients]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from steps.clients.kube.api import Object
@@ -87,12 +88,13 @@ def report_of(bucket: Bucket, child: DrillRun) -> dict[str, Any] | None:
     return report if isinstance(report, dict) else None
 
 
-def copy_page(bucket: Bucket, child: DrillRun, target: str) -> bool:
-    """Copy a drill's HTML report to the key `target`, and return whether the report existed."""
+def copy_page(bucket: Bucket, child: DrillRun, target: Path) -> bool:
+    """Copy a drill's HTML report to the file `target`, and return whether the report existed."""
     if not child.page:
         return False
+    target.parent.mkdir(exist_ok=True)
     try:
-        bucket.put(target, bucket.get(child.page))
+        target.write_bytes(bucket.get(child.page))
     except ObjectNotFound:
         return False
     return True

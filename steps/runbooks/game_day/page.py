@@ -20,7 +20,11 @@ from steps.runbooks.game_day.history import BASELINE_RUNS, MAX_RECORDS, MIN_RUNS
 from steps.runbooks.game_day.result import NOT_RUN, Drill, Result, Trend
 
 FOLDER = "drills"
-"""Folder for the drills' HTML reports, relative to the game day's report."""
+"""Folder for the drills' HTML reports, relative to the game day's report.
+
+It is an artifact of the same name, so that Argo Server also resolves the report's relative links (`GetArtifactFile` in
+server/artifacts/artifact_server.go).
+"""
 
 HEIGHT = 118.0
 

@@ -60,7 +60,8 @@ def game_day_preflight(options: PreflightOptions) -> GameDayPreflightOutputs:
     single_approval = " A single approval at the start covers all drills." if production else ""
     text = (
         f"{opening} {counted(len(entries), 'drill')} on cluster {cluster}: {drill_list}. Each drill waits for a steady "
-        f"cluster and runs its own safety checks.{single_approval} Current state: {status.summary}."
+        "cluster and runs its own safety checks. A drill can interrupt writes and close the connections of clients."
+        f"{single_approval} Current state: {status.summary}."
     )
     approval = Approval.of_preflight(kube, options)
     if approval.is_needed:

@@ -37,11 +37,14 @@ class GameDayReportOutputs:
     xml: Path | None = artifact("JUnit XML report.", "report.xml")
     warning: str = parameter("Set if a drill left the application unavailable.", is_global=True, default="")
     summary: str = parameter("The result in words.", is_global=True, default="")
+    drills: Path | None = artifact("The HTML reports of the drills.", page.FOLDER, default=None)
 
 
 @dataclass(frozen=True)
 class GameDayLateReportOutputs(LateReportOutputs):
     """Outputs of the `game-day-late-report` step. The files are None if the step wrote no report."""
+
+    drills: Path | None = artifact("The HTML reports of the drills.", page.FOLDER, default=None)
 
 
 @step("game-day-report")
@@ -74,7 +77,9 @@ def game_day_late_report(options: ReportOptions) -> GameDayLateReportOutputs:
         finalize(client.connect(options.namespace), day_state)
         state.save(bucket, day_state)
         outputs, _ = make(bucket, day_state, _criteria(options), outputs_folder())
-        return GameDayLateReportOutputs(True, outputs.verdict, outputs.html, outputs.json, outputs.xml)
+        return GameDayLateReportOutputs(
+            True, outputs.verdict, outputs.html, outputs.json, outputs.xml, drills=outputs.drills
+        )
 
 
 def _criteria(options: ReportOptions) -> GameDayOptions:
@@ -100,7 +105,7 @@ def make(
     pages = frozenset(
         drill.number
         for drill in result.drills
-        if drill.child and drill_runs.copy_page(bucket, drill.child, f"{day_folder}/{page.page_name(drill)}")
+        if drill.child and drill_runs.copy_page(bucket, drill.child, folder / page.page_name(drill))
     )
     html, json_path, xml = folder / "report.html", folder / "report.json", folder / "report.xml"
     html.write_text(page.render(result, pages))
@@ -131,5 +136,6 @@ def make(
         xml=xml,
         warning=result.warning,
         summary=result.sentence,
+        drills=folder / page.FOLDER if pages else None,
     )
     return outputs, result

@@ -148,6 +148,7 @@ def drain_preflight(options: DrainPreflightOptions) -> DrainPreflightOutputs:
     text = plan(
         facts, inventory, requested, fault.seconds, hands_over=fault.hands_over, dry_run=dry_run, backups=backups
     )
+    text = "\n".join([text, *wrapped(fault.impact, f"{'clients':<11}", indent=11)])
     rules = SwitchRules.of(options)
     if fault.hands_over:
         sessions = " ".join(session_warnings(context, facts.topology, rules))

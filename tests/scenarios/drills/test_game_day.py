@@ -23,6 +23,8 @@ def test_game_day_runs_drills_in_order_and_writes_a_combined_report(
     assert done.outputs["drills-passed"] == "2 of 2"
     runs = [f"{done.name}-01-switchover", f"{done.name}-02-router-kill"]
     first, second = (platform.kube.get("workflows", run) for run in runs)
+    switch = {each["name"]: each["value"] for each in first["status"]["outputs"]["parameters"]}
+    assert f" to {switch['new-primary']}; no server stops" in switch["plan"] and switch["summary"]
     assert first["status"]["finishedAt"] <= second["status"]["startedAt"]
     assert first["metadata"]["ownerReferences"][0]["uid"] == done.workflow["metadata"]["uid"]
     # Check that a drill runs only these four pods.

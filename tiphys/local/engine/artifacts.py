@@ -87,15 +87,14 @@ async def collect(kube: Any, pod: Object, folder: Path, report: Report = log_onl
 
 
 async def _store(kube: Any, namespace: str, root: Path, artifact: Object, report: Report) -> bool:
-    """Upload one artifact. Return False if its file does not exist."""
-    file = inside(root, artifact["path"])
-    if file.is_dir():
-        raise ArtifactError(
-            f"{artifact['path']} is a directory, but the local engine supports only single files as artifacts"
-        )
-    if not file.is_file():
+    """Upload one artifact, which may be a directory. Return False if it does not exist."""
+    path = inside(root, artifact["path"])
+    if not (path.is_file() or path.is_dir()):
         return False
     location = artifact["s3"]
     store = await read_store(kube, namespace, report=report)
-    await upload(store, file, location.get("bucket", ""), location["key"], report=report)
+    suffixes = [f"/{each.relative_to(path)}" for each in path.rglob("*") if each.is_file()] if path.is_dir() else [""]
+    for suffix in suffixes:
+        file = inside(root, artifact["path"] + suffix)
+        await upload(store, file, location.get("bucket", ""), location["key"] + suffix, report=report)
     return True

@@ -48,6 +48,7 @@ class DrainNode(Fault):
     """Simulates a node upgrade or the loss of a spot instance by temporarily draining a node."""
 
     name = NAME
+    impact = "The clients of each evicted server or Router must reconnect, and writes pause if the primary moves."
     has_duration = True
 
     def __init__(self, inventory: NodeInventory, options: DrainOptions) -> None:

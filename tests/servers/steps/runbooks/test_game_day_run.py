@@ -161,7 +161,7 @@ def test_drills_run_in_sequence_and_results_are_stored(
         reported, result = make(own_moto_bucket, day_state, GameDayOptions(), tmp_path)
     assert reported.verdict == "FAIL" and reported.drills_passed == "2 of 3" and result.score < 100
     assert len(own_moto_bucket.keys(history.PREFIX)) == 3
-    assert own_moto_bucket.get("runs/gd/drills/02-crash.html") == b"page of gd-02-crash"
+    assert (reported.drills / "02-crash.html").read_bytes() == b"page of gd-02-crash"
     assert 'href="drills/02-crash.html"' in (tmp_path / "report.html").read_text()
     kept = history.read(own_moto_bucket, "tiphys", "demo", "crash", history.datetime.now(history.UTC))
     assert [(item.run, item.verdict, item.like["writers"]) for item in kept] == [("gd-02-crash", "FAIL", "8")]

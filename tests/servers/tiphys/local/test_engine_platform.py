@@ -364,9 +364,10 @@ templates:
     artifacts:
     - {name: report, path: /tmp/outputs/report.html, archive: {none: {}}, globalName: report}
     - {name: extra, path: /tmp/outputs/extra, archive: {none: {}}, optional: true}
+    - {name: pages, path: /tmp/outputs/pages, archive: {none: {}}}
   container:
     image: localhost/host:1
-    command: [sh, -c, "mkdir -p tmp/outputs; echo hi > tmp/outputs/report.html"]
+    command: [sh, -c, "mkdir -p tmp/outputs/pages; cd tmp/outputs; echo hi | tee report.html pages/1.html"]
     volumeMounts: [{name: scratch, mountPath: /tmp}]
 - name: use
   inputs: {artifacts: [{name: in, path: /tmp/inputs/report.html}]}
@@ -422,6 +423,7 @@ async def test_artifacts_wait_for_s3_and_are_passed_between_steps(kube: Kube, en
         assert stored["name"] == "report" and stored["s3"] == {"key": f"runs/files/{pod}/report"}
         found = await asyncio.to_thread(client.get_object, Bucket="tiphys", Key=stored["s3"]["key"])
         assert (found["Body"].read(), found["ContentType"]) == (b"hi\n", "text/html")
+        await asyncio.to_thread(client.head_object, Bucket="tiphys", Key=f"runs/files/{pod}/pages/1.html")
     finally:
         await asyncio.to_thread(server.stop)
 

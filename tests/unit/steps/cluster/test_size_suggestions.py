@@ -40,4 +40,4 @@ def suggestions(environment="production", memory="8Gi", pool=4 * GIB, data=9 * G
 def test_suggestions_do_not_affect_the_health(state, checks):
     findings = suggestions(**state)
     assert [each.check for each in findings] == checks
-    assert health(findings) == OK
+    assert health(findings) == OK and all(each.is_suggestion for each in findings)

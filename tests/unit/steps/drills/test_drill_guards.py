@@ -15,6 +15,7 @@ from steps.drills.facts import kill_switch_message
 from steps.drills.faults.registry import FAULTS
 from steps.drills.guards import describe_plan, refusals, require_safe
 from tests.help.drills.facts import facts, topology
+from tests.help.drills.story import measurement
 
 
 @pytest.mark.parametrize("fault", FAULTS.values(), ids=list(FAULTS))
@@ -93,7 +94,7 @@ def test_dry_run_lists_the_plan_and_the_checks() -> None:
     assert "approval" not in text
     production = facts(labels={"tiphys.dev/environment": "production"}, drills=None)
     text = describe_plan(production, FAULTS["switchover"], "x", dry_run=False)
-    assert text.startswith("Plan for cluster demo: x. The drill requires approval")
+    assert text.startswith(f"Plan for cluster demo: x. {FAULTS['switchover'].impact} The drill requires approval")
     assert "leaves 3 of 3 servers" in text and "allows drills" in text and "othing was changed" not in text
 
 
@@ -121,3 +122,10 @@ def test_lock_is_stale_once_its_workflow_has_ended_or_it_expires() -> None:
     assert is_stale(replace(manual, expires="nonsense"), {}, now)
     assert is_stale(replace(manual, expires="2026-11-21T12:10:00"), {}, now), "a time without a zone is invalid"
     assert phase_of({}) == "" and phase_of({"status": {"phase": "Error"}}) == "Error"
+
+
+def test_plan_of_a_switchover_names_the_new_primary_and_the_pause() -> None:
+    fault = FAULTS["switchover"]
+    target = replace(measurement().target, pod="web-0", preferred_pod="web-1")
+    plan = describe_plan(facts(), fault, fault.describe(target), dry_run=False)
+    assert "switch the primary from web-0 to web-1" in plan and "Writes pause" in plan

@@ -14,7 +14,7 @@ from steps.drills.faults.samples import MemberSample, PodSample, group_snapshots
 from steps.drills.measurement import from_json, load, save, to_json
 from steps.drills.options import DrillParameters
 from steps.drills.report import timeline as timeline_module
-from steps.drills.report.page import render
+from steps.drills.report.page import render, rows
 from steps.drills.report.result import evaluate
 from steps.drills.report.timeline import NEVER_LOST, Moment, bands, phases, timeline
 from steps.drills.workload.attempts import Outcome, last_acknowledged, outcome_of_error, steady_since, unsteady
@@ -275,6 +275,9 @@ def test_switchover_keeps_redundancy_and_takes_effect_at_the_election() -> None:
     assert found.at("landed") == found.at("elected") == pytest.approx(story.FAULT_AT + 0.6, abs=0.15)
     page = render(evaluate(m, verified(m)))
     assert NEVER_LOST in page and ">kept<" in page
+    assert "full redundancy" not in page.partition("Not observed")[2].partition("</p>")[0]
+    numbers = [row.number for row in rows(evaluate(m, verified(m)))]
+    assert numbers == list(range(1, len(numbers) + 1))
 
 
 def test_deleted_pod_that_a_finalizer_keeps_proves_the_fault_once_its_server_has_exited() -> None:

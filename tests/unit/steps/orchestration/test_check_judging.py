@@ -271,3 +271,11 @@ def test_reports_contain_all_findings_and_escape_html(tmp_path: Path, monkeypatc
     assert 'tiphys_cluster_health{cluster="demo"} 1' in numbers
     assert 'tiphys_member_disk_ratio{cluster="demo",pod="demo-0"} 0.4' in numbers
     assert len([line for line in numbers if line.startswith("# TYPE tiphys_cluster_findings")]) == 1
+
+
+def test_report_shows_a_suggestion_with_its_command_apart_from_the_passed_checks(tmp_path, monkeypatch) -> None:
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    suggestion = Finding("memory request", "ok", "run `tiphys submit set-resources`", is_suggestion=True)
+    write_reports([CheckedCluster(INSPECTION, [suggestion], namespace="")], CRITICAL, as_json=False)
+    suggestions, _, passed = (tmp_path / "report.html").read_text().partition("Passed checks")
+    assert "<code>tiphys submit set-resources</code>" in suggestions and "memory request" not in passed
