@@ -14,6 +14,7 @@ from eventsources.triggerable import NARROWED, TARGETS, withheld
 from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.core.log import events
 from steps.core.outputs import INTERNAL_PREFIX
+from steps.core.parameters import REQUIRED
 from steps.core.runbook import PREFLIGHT, Declaration, declarations
 from tiphys.cli import cli
 from tiphys.flow_diagram import flow_diagram
@@ -241,7 +242,7 @@ def _default(parameter: dict[str, Any]) -> str:
 
 
 def _meaning(parameter: dict[str, Any]) -> str:
-    text = _cell(parameter.get("description", ""))
+    text = _cell(parameter.get("description", "").removeprefix(REQUIRED))
     choices = ", ".join(f"`{choice}`" for choice in parameter.get("enum", []) if choice)
     default_shows_the_type = sorted(parameter.get("enum", [])) == ["false", "true"] and "value" in parameter
     return f"{text} One of {choices}." if choices and not default_shows_the_type else text

@@ -42,7 +42,14 @@ from steps.core.digests import require_unchanged
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log, set_step
 from steps.core.optional_reports import discard_unstorable_reports, without_report_command, without_reports
-from steps.core.outputs import printable_outputs, report_unchanged, reporting_unchanged, write_next, write_outputs
+from steps.core.outputs import (
+    printable_outputs,
+    report_unchanged,
+    reporting_unchanged,
+    write_missing_summary,
+    write_next,
+    write_outputs,
+)
 from steps.core.own_pod import own_pod
 from steps.core.parameters import (
     CLUSTER_NAME,
@@ -111,6 +118,8 @@ class StepOption(click.Option):
                 )
         if value == "" and not self.required:
             value = declared_default(self)
+        elif isinstance(value, str) and (problem := describe(self).number_problem(value)):
+            raise click.BadParameter(problem, ctx, self)
         return super().type_cast_value(ctx, value)
 
 
@@ -220,6 +229,7 @@ class StepCommand(click.Command):
             return super().parse_args(ctx, args)
         except click.UsageError as error:
             _record_reason(error.format_message())
+            _summarize_run(None, error.format_message())
             if RUNBOOK in os.environ:
                 write_next([_correction(error.format_message())])
             if self.role:
@@ -303,14 +313,22 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
         error.outputs, error.advice = _conclude(command, values, error.outputs, error)
         exit_with_error(error, seconds=round(time.monotonic() - started, 3))
     except Exception as error:
-        _record_reason(f"{type(error).__name__}: {error}")
+        reason = f"{type(error).__name__}: {error}"
+        _record_reason(reason)
+        _summarize_run(None, reason)
         log("step-crashed", error=type(error).__name__, message=str(error))
         sys.stderr.write(escape_controls(traceback.format_exc()))
         sys.exit(1)
     outputs, entries = _conclude(command, values, outputs)
     write_outputs(outputs)
+    _summarize_run(outputs)
     write_next(entries, outputs)
     log("step-finished", **{"seconds": round(time.monotonic() - started, 3), **printable_outputs(outputs)})
+
+
+def _summarize_run(outputs: Any, failure: str = "") -> None:
+    if RUNBOOK in os.environ:
+        write_missing_summary(outputs, _one_line(failure))
 
 
 def _check_input_files(command: StepCommand, values: dict[str, Any]) -> None:
@@ -392,6 +410,7 @@ def exit_with_error(error: StepError, seconds: float = 0.0) -> NoReturn:
     """Log a failure, write the outputs and the termination message, and exit with the error's exit code."""
     _record_reason(str(error))
     write_outputs(error.outputs)
+    _summarize_run(error.outputs, str(error))
     write_next(error.advice, error.outputs)
     failure = {
         "error": type(error).__name__,

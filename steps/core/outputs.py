@@ -24,6 +24,8 @@ UNCHANGED = f"{INTERNAL_PREFIX}unchanged"
 """Output that is true if the run has failed before its first change, so that the exit handler has nothing to do."""
 PLAN = f"{INTERNAL_PREFIX}plan"
 """Output of a step with the plan that it has started to apply, for the run's record."""
+SUMMARY = "summary"
+"""Output that states the result of a run. Each step replaces that of the step before it."""
 
 
 def outputs_folder() -> Path:
@@ -76,6 +78,14 @@ def write_next(entries: Sequence[advice.Advice], outputs: Any = None) -> None:
         log("advice-given", next=[each.as_json() for each in advice.ranked(entries)])
     if os.environ.get("TIPHYS_WORKFLOW") or os.environ.get("STEP_OUTPUTS"):
         write_output(advice.NEXT, advice.dumps(entries))
+
+
+def write_missing_summary(outputs: Any, failure: str = "") -> None:
+    """Write the failure as the summary of a step that has none, or else its plan, which is the result of a dry run."""
+    values = printable_outputs(outputs)
+    fallback = failure or values.get("plan")
+    if fallback and not values.get(SUMMARY):
+        write_output(SUMMARY, fallback)
 
 
 def report_unchanged() -> None:

@@ -11,7 +11,7 @@ import re
 from typing import Any
 
 from steps.cli import template_options
-from steps.core.parameters import Parameter
+from steps.core.parameters import REQUIRED, Parameter
 from steps.core.substitution import substitution_problem
 from tiphys.suggest import did_you_mean
 
@@ -31,7 +31,7 @@ def rules_by_parameter(template: dict[str, Any]) -> dict[str, Parameter]:
             value = ""
         rules[name] = dataclasses.replace(
             declared,
-            help=str(argument.get("description") or declared.help),
+            help=str(argument.get("description") or declared.help).removeprefix(REQUIRED),
             default=None if value is None else str(value),
             enum=enum or declared.enum,
         )

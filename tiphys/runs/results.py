@@ -13,6 +13,7 @@ from steps.clients.kube.failures import failures_of, next_of
 from steps.clients.kube.workflows import nodes_of, outputs_of
 from steps.core import advice
 from steps.core.errors import BadParameters, Refused
+from steps.core.outputs import SUMMARY
 from steps.core.text import format_bytes
 from tiphys.argo.nodes import compact_duration, phase_of
 from tiphys.runs.reports import artifacts
@@ -60,22 +61,30 @@ def _shortened(entry: advice.Advice) -> advice.Advice:
     return replace(entry, reason=first_sentence) if entry.generic else entry
 
 
+def _own_summary(workflow: Object) -> str:
+    """Return the run's summary, unless it only repeats the error that the failed step has shown."""
+    summary = outputs_of(workflow).get(SUMMARY, "")
+    errors = {each.reason[:_COMPARED_CHARACTERS] for each in failures_of(nodes_of(workflow).values())}
+    return "" if summary[:_COMPARED_CHARACTERS] in errors else summary
+
+
 def is_listed(workflow: Object, refusal: str) -> bool:
     """Return whether a refused run's summary or plan lists the reasons that a step's message gives."""
     if _exit_codes(workflow) != {Refused.exit_code}:
         return False
     # A refusal can also follow a plan that has no reasons. It is hidden only if the same text is displayed.
     outputs = outputs_of(workflow)
-    text = " ".join(f"{outputs.get('summary', '')} {outputs.get('plan', '')}".split())
+    text = " ".join(f"{_own_summary(workflow)} {outputs.get('plan', '')}".split())
     reasons = refusal.partition(": ")[2]
     return bool(reasons) and reasons[:_COMPARED_CHARACTERS].rstrip(".") in text
 
 
 def result(workflow: Object) -> list[Text]:
     """Return the result in words, then the other outputs with their units, the report's command, and the advice."""
-    hidden = {*FOR_PROGRAMS, advice.NEXT, *_ONLY_VERBOSE}
+    hidden = {*FOR_PROGRAMS, advice.NEXT, SUMMARY, *_ONLY_VERBOSE}
     outputs = {name: value for name, value in outputs_of(workflow).items() if value and name not in hidden}
-    verdict, summary, plan = (outputs.pop(name, "") for name in ("verdict", "summary", "plan"))
+    verdict, plan = (outputs.pop(name, "") for name in ("verdict", "plan"))
+    summary = _own_summary(workflow)
     warning = [Text(line, "bold yellow") for line in fitted(outputs.pop("warning", ""), indent=0)]
     words = [Text(f"Verdict: {verdict}", STYLES.get(verdict, "bold"))] if verdict else []
     sentence = result_sentence(workflow)

@@ -97,18 +97,11 @@ def _planned_pruning(values: _Values) -> str:
     return f"{DRY_RUN} Pruning would remove {removed}, keep {values['kept']} and free {freed}."
 
 
-def _sample_data(values: _Values) -> str:
-    if values["change"] == "nothing":
-        return f"{values['cluster']} already had this sample data, with {_rows(values)}."
-    return f"Loaded {_rows(values)} of sample data into {values['cluster']}." if values["change"] else ""
-
-
 _SENTENCES: Mapping[str, Callable[[_Values], str]] = {
     "backup": _backup,
     "compare-members": _comparison,
     "failover-drill": _drill,
     "game-day": _game_day,
-    "load-sample-data": _sample_data,
     "node-drain-drill": _drill,
     "prune-backups": _pruning,
     "scale-cluster": _scaling,

@@ -11,6 +11,7 @@ from hera.workflows.models import (
     Metadata,
     Outputs,
     Parameter,
+    Template,
     ValueFrom,
     WorkflowMetadata,
     WorkflowSpec,
@@ -22,14 +23,15 @@ from steps.clients.kube.failures import NOTIFY
 from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.core import advice, template_version
 from steps.core.declare import ON_STANDBY, RUNBOOK, StepCommand
-from steps.core.outputs import OUTPUTS
+from steps.core.outputs import OUTPUTS, SUMMARY
+from steps.core.parameters import REQUIRED
 from steps.core.parameters import Parameter as StepParameter
 from steps.core.runbook import Declaration, Lock, declarations
 from steps.orchestration.manifest import CLUSTER_LABEL, PUBLIC_LABEL, TEMPLATE_LABEL
 from workflows.building import metrics
 from workflows.building.calls import add_call
 from workflows.building.containers import PART_OF, POD_NAME, add_variables, has_target
-from workflows.building.locks import add_locks
+from workflows.building.locks import add_locks, dry_run_expression
 from workflows.building.notify import add_notifications
 from workflows.building.overrides import IndependentTemplate
 from workflows.building.protection import add_protection
@@ -70,14 +72,19 @@ def workflow_parameters(commands: Iterable[StepCommand]) -> list[ParameterModel]
     ]
 
 
-def titled(title: str, parameters: Iterable[str]) -> WorkflowMetadata | None:
-    """Return workflow metadata that sets each run's title in the Argo UI.
+def _run_title(title: str, rules: Declaration, parameters: list[ParameterModel]) -> str:
+    """Return the title of a run in the Argo UI. It marks a dry run, and names the cluster and the fault."""
+    names = {each.name for each in parameters}
+    if shown := [f"{{{{workflow.parameters.{each}}}}}" for each in ("cluster", "fault") if each in names]:
+        title = f"{title}: {', '.join(shown)}"
+    is_dry = dry_run_expression(rules, parameters)
+    return f"{{{{={is_dry} ? '(Dry run) ' : ''}}}}{title}" if is_dry else title
 
-    The title is `title` followed by the values of the `cluster` and `fault` parameters. Return None if the template
-    has neither parameter.
-    """
-    shown = [f"{{{{workflow.parameters.{each}}}}}" for each in ("cluster", "fault") if each in set(parameters)]
-    return WorkflowMetadata(annotations={TITLE: f"{title}: {', '.join(shown)}"}) if shown else None
+
+def _marked_if_required(parameter: ParameterModel) -> ParameterModel:
+    if parameter.value is not None or parameter.value_from:
+        return parameter
+    return parameter.model_copy(update={"description": f"{REQUIRED}{parameter.description or ''}".strip()})
 
 
 class _NotifyingTemplate(IndependentTemplate):
@@ -92,6 +99,8 @@ class _NotifyingTemplate(IndependentTemplate):
         add_locks(self.declaration, spec)
         add_notifications(str(self.name), spec)
         add_advice(str(self.name), spec)
+        if self._visibility and self.name in declarations():
+            _add_summary(spec)
         if self.declaration.on_standby and self.name not in declarations():
             for template in filter(has_target, spec.templates or []):
                 add_variables(template, {ON_STANDBY: "true"})
@@ -171,14 +180,13 @@ def runbook(
         name=name,
         entrypoint=entrypoint or name,
         on_exit=on_exit,
-        arguments=parameters,
+        arguments=[_marked_if_required(each) for each in parameters],
         service_account_name=rules.account,
         active_deadline_seconds=deadline_seconds,
         metrics=metrics.of(name) if any(each.name == "cluster" for each in parameters) else None,
         annotations={TITLE: title, LINE: summary, ABOUT: description},
         labels={**PART_OF, INTERNAL_LABEL: "true"} if internal else dict(PART_OF),
-        workflow_metadata=titled(title, [each.name for each in parameters])
-        or WorkflowMetadata(annotations={TITLE: title}),
+        workflow_metadata=WorkflowMetadata(annotations={TITLE: _run_title(title, rules, parameters)}),
         **CONFINED,
     )
     template.declaration = rules
@@ -206,3 +214,25 @@ def add_advice(name: str, spec: WorkflowSpec) -> None:
             template.outputs = template.outputs or Outputs()
             template.outputs.parameters = [*(template.outputs.parameters or []), output]
             add_variables(template, {RUNBOOK: name})
+
+
+def _add_summary(spec: WorkflowSpec) -> None:
+    """Export `summary` from every step that can end the run, so that a plan or a failure becomes the run's summary."""
+    steps = [each for each in spec.templates or [] if _reports_result(each)]
+    declared = {step.name: each for step in steps for each in _outputs(step) if each.name == SUMMARY}
+    if not declared:
+        return
+    *_, summary = declared.values()
+    for step in steps:
+        if step.name not in declared:
+            _outputs(step).append(summary)
+
+
+def _reports_result(template: Template) -> bool:
+    variables = [each.name for each in (template.container and template.container.env) or []]
+    return RUNBOOK in variables and template.name != NOTIFY
+
+
+def _outputs(template: Template) -> list[Parameter]:
+    assert template.outputs and template.outputs.parameters  # Each such step has the output `next`.
+    return template.outputs.parameters

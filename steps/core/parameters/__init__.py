@@ -7,6 +7,7 @@ built from these, so they always agree with what the step accepts.
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -15,6 +16,10 @@ import click
 
 from steps.core.parameters import spelling
 
+REQUIRED = "Required. "
+"""The start of a required parameter's description, because the form of the Argo UI has no other mark for it."""
+
+_NUMBER_TYPES = {"integer": int, "number": float}
 _RANGES = {"A-Za-z": "letters", "a-z": "lowercase letters", "A-Z": "uppercase letters", "0-9": "digits"}
 
 
@@ -156,6 +161,20 @@ class Parameter:
     def normalize(self, value: str) -> str:
         """Return a value in its standard spelling."""
         return spelling.normalize(self.form, value)
+
+    def number_problem(self, value: str) -> str:
+        """Return how to correct a value that is not a number, or an empty string if it is one or need not be one."""
+        if self.kind not in _NUMBER_TYPES:
+            return ""
+        with suppress(ValueError):
+            _NUMBER_TYPES[self.kind](value)
+            return ""
+        expected = "a whole number" if self.kind == "integer" else "a number"
+        if self.minimum is not None and self.maximum is not None:
+            expected += f" from {as_text(self.minimum)} to {as_text(self.maximum)}"
+        if "," in value:
+            expected += ", without a comma"
+        return f"{value[:60]!r} is not a valid {self.kind}: write {expected}."
 
 
 def as_text(value: Any) -> str:

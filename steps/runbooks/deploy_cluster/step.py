@@ -321,6 +321,10 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             summary += f" Each server has: {describe_size(self.resource)}."
         if used := found.leftover or [claim_of(pod) for pod in self.old.adopted]:
             summary += f" {sentence(describe_old_data(self.cluster, used))}"
+        if found.request.routers:
+            summary += f" Clients connect to the Service {self.cluster}.{self.kube.namespace}.svc:{ROUTER_RW_PORT}."
+        if self.result.change == "created" and not (used or self._is_part_of_restore):
+            summary += " To get a schema and a login for it, run create-database."
         self.result = replace(
             self.result,
             primary=primary.pod if primary else "",

@@ -68,7 +68,7 @@ class LoadSampleDataOutputs:
         is_global=True,
     )
     aside: str = parameter("Schema that holds the tables that were moved aside, if any.", is_global=True, default="")
-    summary: str = parameter("The plan, while the run waits for approval.", is_global=True, default="")
+    summary: str = parameter("The result, or the plan that waits for approval.", is_global=True, default="")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -172,6 +172,10 @@ def fill(
             "it. Set replace=true to recreate the schema."
         )
     wait_until_applied(topology, credentials, gtids)
+    effect = "already had" if action == "nothing" else "now has"
+    summary = f"The schema {schema} of {topology.cluster} {effect} {count:,} rows of sample data."
+    if aside:
+        summary += f" Its earlier tables are in {aside}."
     return LoadSampleDataOutputs(
         rows=count,
         rows_per_second=round(written / max(seconds, 0.001)),
@@ -179,4 +183,5 @@ def fill(
         seconds_applied=round(time.monotonic() - started, 3),
         change={"nothing": "nothing", "resume": "resumed", "make": "made"}[action],
         aside=aside,
+        summary=summary,
     )

@@ -92,6 +92,7 @@ def backup(platform: Platform, demo: str) -> Iterator[Backup]:
         run_sql(platform, demo, statement)
     loaded = platform.succeeds("load-sample-data", cluster=demo, rows=5000)
     assert (loaded.outputs["rows"], loaded.outputs["change"]) == ("5000", "made")
+    assert "now has 5,000 rows" in loaded.outputs["summary"]
     set_scheduler(platform, demo, "OFF")
     for statement in SETUP:
         run_sql(platform, demo, statement)

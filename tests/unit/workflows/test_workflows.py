@@ -50,7 +50,7 @@ def test_form_has_a_title_and_well_formed_descriptions(name: str) -> None:
     assert len(notes["tiphys.dev/about"]) > len(notes["workflows.argoproj.io/description"])
     if "cluster" in form(name):
         runs = template["spec"]["workflowMetadata"]["annotations"]["workflows.argoproj.io/title"]
-        assert runs.startswith(f"{title}: {{{{workflow.parameters.cluster}}}}")
+        assert f"{title}: {{{{workflow.parameters.cluster}}}}" in runs
     for key, item in form(name).items():
         assert item["description"].endswith("."), key
         assert item["description"][0].isupper(), key
