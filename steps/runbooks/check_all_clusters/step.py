@@ -137,7 +137,6 @@ def _not_checked(cluster: str, error: StepError) -> Finding:
     return Finding("not checked", WARNING, str(error), "the cluster may have problems", advice=[again])
 
 
-@short_time_limits()
 def _unreadable_settings(kube: Kube) -> list[tuple[str, Finding]]:
     try:
         config_map_data(kube.find("configmaps", SETTINGS))
@@ -150,6 +149,7 @@ def _unreadable_settings(kube: Kube) -> list[tuple[str, Finding]]:
     return []
 
 
+@short_time_limits()
 def _missing_clusters(kube: Kube, declarations: Declarations, existing: list[Cluster]) -> list[tuple[str, Finding]]:
     """Report the clusters of which only volumes or a declaration remain. An undeclared one may be gone on purpose."""
     declared = declarations.missing(existing)
