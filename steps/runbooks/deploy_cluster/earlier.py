@@ -30,6 +30,9 @@ from steps.core.advice import manual
 from steps.core.errors import Refused, StepError
 from steps.orchestration.diagnosis.deleted import ask_for_version, newest_backup
 
+_OPERATOR_BASE_SERVER_ID = 1000
+"""The operator's default, which clusters had when backups did not record the value."""
+
 
 @dataclass(frozen=True, kw_only=True)
 class Earlier:
@@ -49,6 +52,11 @@ class Earlier:
     annotations: Mapping[str, str] = field(default_factory=dict)
     secret: str = ""
     warnings: Sequence[str] = ()
+
+    @property
+    def base_server_id(self) -> int | None:
+        """The first of the server IDs that the group's metadata on the volumes has, or None if it is unknown."""
+        return (self.source.base_server_id or _OPERATOR_BASE_SERVER_ID) if self.source else None
 
     def complete_resource(self, resource: Cluster, request: ClusterRequest) -> None:
         """Give a new InnoDBCluster the root Secret and the settings, in place of the defaults of a new cluster."""

@@ -404,7 +404,8 @@ def _guarded_if_new(kube: Kube, cluster: str, existing: Cluster | None, request:
 
 
 def _valid_new_cluster(kube: Kube, cluster: str, request: ClusterRequest, earlier: Earlier | None) -> Cluster:
-    resource = plan_cluster(kube, cluster, request, earlier.source if earlier else None)
+    source, first_id = (earlier.source, earlier.base_server_id) if earlier else (None, None)
+    resource = plan_cluster(kube, cluster, request, source, first_id=first_id)
     if earlier:
         if request.drills == "allowed":
             refuse_drills_from_event(kube, cluster)

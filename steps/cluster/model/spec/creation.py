@@ -47,8 +47,13 @@ from steps.core.text import sentence
 _DEFAULT_TEMPLATE = "{service}.{namespace}.svc.{domain}"
 
 
-def plan_cluster(kube: Kube, name: str, request: ClusterRequest, source: SourceSpec | None = None) -> Cluster:
+def plan_cluster(
+    kube: Kube, name: str, request: ClusterRequest, source: SourceSpec | None = None, *, first_id: int | None = None
+) -> Cluster:
     """Return the InnoDBCluster to create. Nothing is changed.
+
+    Args:
+        first_id: The first pod's server_id, unless a profile sets it. By default, it is derived from the name.
 
     Raises:
         BadParameters: A setting or a profile is invalid.
@@ -56,7 +61,7 @@ def plan_cluster(kube: Kube, name: str, request: ClusterRequest, source: SourceS
     """
     profiles = read_profiles(kube, request.profile)
     resource = build_cluster(name, request, profiles, source)
-    resource.spec.setdefault("baseServerId", base_server_id(kube.namespace, name))
+    resource.spec.setdefault("baseServerId", first_id or base_server_id(kube.namespace, name))
     require_free_names(kube, resource)
     if profiles:
         _check_profiles(kube, resource, profiles)

@@ -62,6 +62,7 @@ class SourceSpec:
         labels: Its labels that configure Tiphys, or None if an older backup did not record them.
         annotations: Its annotations that configure backups and archiving.
         secret: Name of its root Secret, or empty if it is unknown.
+        base_server_id: The server_id of its first pod, or None if an older backup did not record it.
     """
 
     name: str
@@ -72,6 +73,7 @@ class SourceSpec:
     labels: Mapping[str, str] | None = None
     annotations: Mapping[str, str] = field(default_factory=dict)
     secret: str = ""
+    base_server_id: int | None = None
 
     @classmethod
     def of(cls, cluster: Cluster) -> SourceSpec:
@@ -86,6 +88,7 @@ class SourceSpec:
             labels=_only(LABELS, cluster.labels),
             annotations=_only(_ANNOTATIONS, cluster.annotations),
             secret=str(spec.get("secretName", "")),
+            base_server_id=spec.get("baseServerId"),
         )
 
     @property
@@ -113,6 +116,7 @@ class SourceSpec:
             "labels": self.labels,
             "annotations": self.annotations,
             "secretName": self.secret,
+            "baseServerId": self.base_server_id,
         }
 
     @classmethod
@@ -132,6 +136,7 @@ class SourceSpec:
             labels=None if document.get("labels") is None else _only(LABELS, document["labels"]),
             annotations=_only(_ANNOTATIONS, document.get("annotations")),
             secret=str(document.get("secretName", "")),
+            base_server_id=document.get("baseServerId"),
         )
 
 
@@ -149,6 +154,8 @@ def invalid_paths(document: Any) -> Iterator[str]:
             yield key
     if not isinstance(document.get("omitted", []), list):
         yield "omitted"
+    if not isinstance(document.get("baseServerId"), int | None):
+        yield "baseServerId"
     for path, value in walk(document["spec"]):
         kinds = ((_OBJECTS, dict), (_LISTS, list), (_TEXTS, str))
         kind = FIELDS.get(path) or next((kind for pattern, kind in kinds if pattern.fullmatch(path)), None)

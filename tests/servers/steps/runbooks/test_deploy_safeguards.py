@@ -4,6 +4,7 @@ import pytest
 
 from steps.backups.restoring import stored_request
 from steps.cluster.model.spec.innodbcluster import ClusterRequest
+from steps.cluster.model.spec.source import SourceSpec
 from steps.core.errors import Refused
 from steps.orchestration.manifest import run_manifest
 from steps.runbooks.deploy_cluster.earlier import Earlier
@@ -91,3 +92,12 @@ def test_event_allows_drills_only_on_a_cluster_that_it_creates(kube, monkeypatch
         deploy(kube, drills="allowed")
     start_run(kube, monkeypatch, "submit")
     assert deploy(kube, drills="allowed")["drills"] == "allowed"
+
+
+@variation
+@pytest.mark.parametrize(("recorded", "expected"), [({"baseServerId": 4200}, 4200), ({}, 1000)])
+def test_cluster_on_old_volumes_keeps_its_server_ids(kube, recorded, expected):
+    request = ClusterRequest(3, 2)
+    source = SourceSpec.parse({"name": "shop", "spec": {"tlsUseSelfSigned": True}, **recorded}, "shop-backup")
+    create_or_update(kube, "shop", request, Earlier(request=request, source=source))
+    assert kube.cluster("shop").spec["baseServerId"] == expected
