@@ -19,7 +19,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: from-bucket
         description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read.
         value: ''
@@ -27,7 +27,7 @@ spec:
         description: Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled from that namespace, if there is one.
         value: ''
       - name: from-cluster
-        description: Cluster to follow. It need not exist here.
+        description: Required. Cluster to follow. It need not exist here.
       - name: backup
         description: The source's backup from which a new standby starts.
         value: latest
@@ -44,7 +44,7 @@ spec:
         description: Seconds to wait for the servers, and for the Routers and the follower.
         value: "600"
       - name: like
-        description: Name of a cluster whose settings the new cluster copies, or `backup` to copy the settings that are stored in the backup. The settings are storage, resources, mycnf, TLS, placement, service account and size. A parameter that differs from its default overrides the copied setting. If empty, no settings are copied.
+        description: Name of a cluster whose settings the new cluster copies, or `backup` to copy the settings that are stored in the backup. The settings are storage, resources, mycnf, TLS, placement, service account and size, and the backup's persisted variables. Other parameters override them. If empty, it is `backup` for a successor.
         value: ''
       - name: dry-run
         description: Show the plan without changing anything. Fails if the real run would be refused.
@@ -53,13 +53,13 @@ spec:
           - "false"
         value: "false"
       - name: servers
-        description: Number of MySQL servers. An odd number is recommended.
-        value: "3"
+        description: Number of MySQL servers. An odd number is recommended. If empty, a copied spec sets it, or else it is 3.
+        value: ''
       - name: version
         description: MySQL version. If empty, the version of the server that was backed up is used.
         value: ''
       - name: mycnf
-        description: Server settings of a new cluster, as name=value pairs separated by semicolons. They are added to the backup's settings.
+        description: Server settings of a new cluster, as name=value pairs separated by semicolons. They override the backup's settings.
         value: ''
       - name: storage
         description: Volume size of each new server. If empty, a profile or a copied spec sets it, or else it is 5Gi.
@@ -478,13 +478,14 @@ spec:
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
+          - "--role={{=replace(inputs.parameters['role'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--clone={{=replace(inputs.parameters['clone'], '$', '$' + '$')}}"
-          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
           - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
           - "--storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}"
           - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
@@ -702,13 +703,14 @@ spec:
           - name: accept-missing
           - name: accept
           - name: keep-events-disabled
+          - name: role
+          - name: mycnf
           - name: like
           - name: abandon
           - name: dry-run
           - name: version
           - name: servers
           - name: clone
-          - name: mycnf
           - name: routers
           - name: storage
           - name: cpu
@@ -760,6 +762,26 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/not-copied
+          - name: final-servers
+            description: Server count at the end of the restore.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/final-servers
+          - name: role
+            description: The role of the new cluster, for the later steps.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/role
+          - name: like
+            description: The value of like for the later steps, which a successor has by default.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/like
+          - name: until
+            description: The value of until for the restore step, which a successor has by default.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/until
           - name: kind
             description: 'Kind of the backup: dump or physical.'
             valueFrom:
@@ -812,6 +834,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The plan or the result.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -839,6 +867,7 @@ spec:
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--role={{=replace(inputs.parameters['role'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
           - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
@@ -1053,6 +1082,7 @@ spec:
           - name: backup
           - name: accept
           - name: like
+          - name: role
           - name: servers
           - name: start-with
           - name: routers
@@ -1086,6 +1116,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The plan or the result.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1114,6 +1150,7 @@ spec:
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--role={{=replace(inputs.parameters['role'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
           - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
@@ -1328,6 +1365,7 @@ spec:
           - name: backup
           - name: accept
           - name: like
+          - name: role
           - name: servers
           - name: start-with
           - name: routers
@@ -1361,6 +1399,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The plan or the result.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1599,6 +1643,8 @@ spec:
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
+          - "--role={{=replace(inputs.parameters['role'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
@@ -1818,6 +1864,8 @@ spec:
           - name: accept-missing
           - name: accept
           - name: keep-events-disabled
+          - name: role
+          - name: mycnf
           - name: like
           - name: abandon
           - name: dry-run
@@ -1879,7 +1927,7 @@ spec:
               default: ''
               path: /tmp/outputs/checked
           - name: verdict
-            description: 'Result of the restore: complete, or incomplete if the server refused some objects.'
+            description: 'Result of the restore: complete, or incomplete if missing-objects names anything.'
             globalName: verdict
             valueFrom:
               default: ''
@@ -1927,7 +1975,7 @@ spec:
               default: ''
               path: /tmp/outputs/next-committed
           - name: disabled-events
-            description: Events that were disabled on request or because they changed after the backup. Enable them with ALTER EVENT.
+            description: Events that do not run, in a copy or because their status is unknown. The output next enables them.
             globalName: disabled-events
             valueFrom:
               default: ''
@@ -1957,7 +2005,7 @@ spec:
               default: ''
               path: /tmp/outputs/plan
           - name: accounts-created
-            description: Accounts that the restore created, with the passwords of the backup.
+            description: Accounts that the restore created. With schemas or tables, they are locked definers.
             globalName: accounts-created
             valueFrom:
               default: ''
@@ -1974,6 +2022,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/rejected-secrets
+          - name: summary
+            description: The verdict, and what was restored.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -2056,6 +2110,10 @@ spec:
                   value: ''
                 - name: keep-events-disabled
                   value: "true"
+                - name: role
+                  value: auto
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
                 - name: like
                   value: '{{workflow.parameters.like}}'
                 - name: abandon
@@ -2068,8 +2126,6 @@ spec:
                   value: '{{workflow.parameters.servers}}'
                 - name: clone
                   value: auto
-                - name: mycnf
-                  value: '{{workflow.parameters.mycnf}}'
                 - name: routers
                   value: "0"
                 - name: storage
@@ -2097,7 +2153,9 @@ spec:
                 - name: accept
                   value: ''
                 - name: like
-                  value: '{{workflow.parameters.like}}'
+                  value: '{{steps.find-backup.outputs.parameters.like}}'
+                - name: role
+                  value: '{{steps.find-backup.outputs.parameters.role}}'
                 - name: servers
                   value: '{{workflow.parameters.servers}}'
                 - name: start-with
@@ -2140,7 +2198,9 @@ spec:
                 - name: accept
                   value: ''
                 - name: like
-                  value: '{{workflow.parameters.like}}'
+                  value: '{{steps.find-backup.outputs.parameters.like}}'
+                - name: role
+                  value: '{{steps.find-backup.outputs.parameters.role}}'
                 - name: servers
                   value: '{{workflow.parameters.servers}}'
                 - name: start-with
@@ -2168,7 +2228,7 @@ spec:
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: create-copy
-            when: '{{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{workflow.parameters.like}}'' != '''''
+            when: '{{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{steps.find-backup.outputs.parameters.like}}'' != '''''
         - - name: deploy-cluster
             arguments:
               parameters:
@@ -2216,7 +2276,7 @@ spec:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
                 - name: until
-                  value: ''
+                  value: '{{steps.find-backup.outputs.parameters.until}}'
                 - name: until-gtid
                   value: ''
                 - name: before-gtid
@@ -2243,8 +2303,12 @@ spec:
                   value: ''
                 - name: keep-events-disabled
                   value: "true"
+                - name: role
+                  value: '{{steps.find-backup.outputs.parameters.role}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
                 - name: like
-                  value: '{{workflow.parameters.like}}'
+                  value: '{{steps.find-backup.outputs.parameters.like}}'
                 - name: abandon
                   value: "false"
                 - name: dry-run
@@ -2256,7 +2320,7 @@ spec:
                 - name: parallel
                   value: '{{workflow.parameters.parallel}}'
                 - name: grow-to
-                  value: '{{workflow.parameters.servers}}'
+                  value: '{{steps.find-backup.outputs.parameters.final-servers}}'
                 - name: chosen
                   value: '{{steps.find-backup.outputs.parameters.found}}'
             template: restore-backup
@@ -2626,6 +2690,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The plan or the result.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -3065,7 +3135,7 @@ spec:
           - name: dry-run
             value: "false"
           - name: servers
-            value: "3"
+            value: ''
           - name: version
             value: ''
           - name: mycnf
@@ -3269,7 +3339,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Create a standby: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Create a standby: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

@@ -6,8 +6,9 @@ metadata:
   annotations:
     tiphys.dev/about: |
       Compares all rows of a cluster with the server that it follows. It is a dry run unless `dry-run` is false, and then
-      always waits for approval. It makes the source read-only, applies its last changes, and opens the cluster. A failure
-      before the point of no return makes the source writable again. After that point, the run only goes forward.
+      always waits for approval. It makes the source read-only, applies its last changes, and opens the cluster. Schemas that
+      stay on the source remain writable. A failure before the point of no return makes the source writable again. After that
+      point, the run only goes forward.
     workflows.argoproj.io/description: Moves the writes from a source to its copy.
     workflows.argoproj.io/title: Cut over
   labels:
@@ -19,7 +20,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: max-lag-seconds
         description: Refuse if the cluster needs longer than this to catch up.
         value: "10"
@@ -27,7 +28,7 @@ spec:
         description: Time for you to make the source read-only, if the account in its Secret cannot.
         value: "1800"
       - name: accept
-        description: 'Obstacles to ignore, separated by commas: missing-members, logins, settings, functions, time-zone. Each refusal names its own.'
+        description: 'Obstacles to ignore, separated by commas: missing-members, logins, settings, functions, time-zone, staying-schemas. Each refusal names its own.'
         value: ''
       - name: accept-users
         description: Users of the source that read_only does not bind, but that you know will not write, separated by commas.
@@ -574,6 +575,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The plan or the result.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -962,7 +969,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Cut over: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? ''(Dry run) '' : ''''}}Cut over: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

@@ -15,7 +15,7 @@ spec:
   arguments:
     parameters:
       - name: alerts
-        description: Firing alerts as `NAMESPACE,POD,STATEFULSET,ALERT,START,COUNT`, separated by semicolons.
+        description: Required. Firing alerts as `NAMESPACE,POD,STATEFULSET,ALERT,START,COUNT`, separated by semicolons.
       - name: omitted
         description: Number of firing alerts that were left out because of a size limit.
         value: "0"

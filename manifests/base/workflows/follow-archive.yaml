@@ -17,7 +17,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
   artifactGC:
     strategy: Never
   entrypoint: follow-archive

@@ -17,7 +17,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: remove
         description: Only drop the guard's event from every member, and end.
         enum:

@@ -23,9 +23,9 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: file
-        description: Key of the SQL file in the bucket, without s3-prefix.
+        description: Required. Key of the SQL file in the bucket, without s3-prefix.
       - name: schema
         description: Schema to import into. A file that changes any other schema is refused.
         value: ''
@@ -58,6 +58,9 @@ spec:
         value: ''
       - name: definer
         description: Existing account for views and stored programs whose definer is missing or root.
+        value: ''
+      - name: time-zone
+        description: Time zone of the file's TIMESTAMP values, such as +00:00. It is needed if the file does not set one.
         value: ''
   artifactGC:
     strategy: Never
@@ -125,6 +128,7 @@ spec:
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--definer={{=replace(inputs.parameters['definer'], '$', '$' + '$')}}"
+          - "--time-zone={{=replace(inputs.parameters['time-zone'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -329,6 +333,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: definer
+          - name: time-zone
           - name: can-ask
             value: "false"
       outputs:
@@ -340,7 +345,7 @@ spec:
               default: ''
               path: /tmp/outputs/verdict
           - name: summary
-            description: The file's objects, and each adaptation and skipped statement.
+            description: The result, the file's objects, and each adaptation and skipped statement.
             globalName: summary
             valueFrom:
               default: ''
@@ -624,6 +629,8 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: definer
                   value: '{{workflow.parameters.definer}}'
+                - name: time-zone
+                  value: '{{workflow.parameters.time-zone}}'
                 - name: can-ask
                   value: "true"
             template: import-plan-or-import-sql-run
@@ -711,6 +718,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The result, the file's objects, and each adaptation and skipped statement.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -798,6 +811,8 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: definer
                   value: '{{workflow.parameters.definer}}'
+                - name: time-zone
+                  value: '{{workflow.parameters.time-zone}}'
                 - name: can-ask
                   value: "true"
             template: import-approved-import-sql-run
@@ -816,6 +831,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: definer
+          - name: time-zone
           - name: can-ask
       outputs:
         parameters:
@@ -852,6 +868,8 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
+                - name: time-zone
+                  value: '{{inputs.parameters.time-zone}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: import-plan-or-import-sql-run-slot
@@ -870,6 +888,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: definer
+          - name: time-zone
           - name: can-ask
       outputs:
         parameters:
@@ -904,6 +923,8 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
+                - name: time-zone
+                  value: '{{inputs.parameters.time-zone}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: import-sql
@@ -934,6 +955,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: definer
+          - name: time-zone
           - name: can-ask
       outputs:
         parameters:
@@ -970,6 +992,8 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
+                - name: time-zone
+                  value: '{{inputs.parameters.time-zone}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: import-approved-import-sql-run-slot
@@ -988,6 +1012,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: definer
+          - name: time-zone
           - name: can-ask
       outputs:
         parameters:
@@ -1022,6 +1047,8 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
+                - name: time-zone
+                  value: '{{inputs.parameters.time-zone}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: import-sql
@@ -1129,6 +1156,7 @@ spec:
           - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
           - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
           - definer={{=replace(inputs.parameters['definer'], '$', '$' + '$')}}
+          - time-zone={{=replace(inputs.parameters['time-zone'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -1185,6 +1213,8 @@ spec:
             value: ''
           - name: definer
             value: ''
+          - name: time-zone
+            value: ''
       outputs:
         parameters:
           - name: run
@@ -1240,7 +1270,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Import a SQL file: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Import a SQL file: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

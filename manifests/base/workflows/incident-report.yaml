@@ -25,7 +25,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: reason
         description: Why the report was started. Shown in the report.
         value: ''

@@ -20,7 +20,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: rows
         description: Number of rows, in all six tables together. 3.7 million rows are about 160 MB.
         value: "100000"
@@ -207,7 +207,7 @@ spec:
               default: ''
               path: /tmp/outputs/aside
           - name: summary
-            description: The plan, while the run waits for approval.
+            description: The result, or the plan that waits for approval.
             globalName: summary
             valueFrom:
               default: ''
@@ -329,6 +329,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The result, or the plan that waits for approval.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"

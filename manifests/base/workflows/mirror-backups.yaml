@@ -21,7 +21,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Cluster whose backups are copied. It need not exist here.
+        description: Required. Cluster whose backups are copied. It need not exist here.
       - name: to-bucket
         description: Secret with the keys of tiphys-s3 for the bucket to push to.
         value: ''
@@ -626,7 +626,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Mirror backups: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Mirror backups: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

@@ -21,11 +21,11 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: tables
-        description: Comma-separated tables to recover (schema.table), as named at the recovery target; * and ? are wildcards. Put names that contain a dot or other punctuation in backticks.
+        description: Required. Comma-separated tables to recover (schema.table), as named at the recovery target; * and ? are wildcards. Put names that contain a dot or other punctuation in backticks.
       - name: until
-        description: Replay the binlog archive up to this time, including its time zone (2026-12-18T10:00:00+09:00). Use latest to replay the whole archive. backup=latest then selects the newest backup before the target, or a more complete one that is up to a week older.
+        description: Replay the binlog archive up to this time, including its time zone (2026-12-18T10:00:00+09:00). Use latest to replay the whole archive. backup=latest then selects the newest backup before the target, or a more complete one that is up to a week older. In a restore, `backup` replays nothing, and a successor from backup=latest defaults to latest.
         value: ''
       - name: until-gtid
         description: Replay the binlog archive, and stop just after this transaction.
@@ -366,6 +366,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: Row counts, differences, and the SQL to compare, merge and drop.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -941,6 +947,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: Row counts, differences, and the SQL to compare, merge and drop.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1295,7 +1307,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Recover tables: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Recover tables: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

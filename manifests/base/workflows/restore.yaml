@@ -13,7 +13,10 @@ metadata:
       and row counts are checked. If a restore is interrupted, run it again to continue. `replace` keeps the
       objects that the backup's filters left out. `dry-run` lists what would be created, replaced and kept.
 
-      With `create`, set `like=backup` to give the new cluster the storage, resources, settings, TLS, placement and service
+      If the cluster that was backed up is gone, a new cluster is its successor: it gets the source's spec, safeguards,
+      schedules and events, and with `backup=latest` every archived write. Otherwise it is a copy, whose events do not run.
+
+      With `create`, set `like=backup` to give a copy the storage, resources, settings, TLS, placement and service
       account of the cluster that was backed up, even if it no longer exists. `like=CLUSTER` copies them from a live cluster.
 
       A physical backup is restored only as a whole, with `create`. All servers of the new cluster clone it at the same time.
@@ -31,9 +34,9 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: backup
-        description: Name of the backup, or latest for the cluster's newest backup. For a dump made by another tool, use mysqlbackup/NAME (a MySQLBackup of the operator) or s3://BUCKET/FOLDER/.
+        description: Required. Name of the backup, or latest for the cluster's newest backup. For a dump made by another tool, use mysqlbackup/NAME (a MySQLBackup of the operator) or s3://BUCKET/FOLDER/.
       - name: from-cluster
         description: Cluster that backup=latest refers to. If empty, it is the cluster that is being restored.
         value: ''
@@ -43,8 +46,15 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: role
+        description: 'A successor continues the source: it gets its archived writes, spec, safeguards and events. A copy runs no events and takes no clients. With auto, a new cluster is a successor if the source is gone from this namespace and the whole backup is restored without a past target.'
+        enum:
+          - auto
+          - successor
+          - copy
+        value: auto
       - name: schemas
-        description: Schemas to restore, separated by commas. If both schemas and tables are empty, everything is restored, including accounts and grants.
+        description: Schemas to restore, separated by commas. If both schemas and tables are empty, everything is restored, including accounts and grants. Otherwise, only the definers of the restored objects are, as locked accounts.
         value: ''
       - name: tables
         description: Tables to restore (schema.table), separated by commas. Their triggers are restored, too.
@@ -77,13 +87,14 @@ spec:
           - unencrypted
         value: ''
       - name: keep-events-disabled
-        description: Restore scheduled events in the disabled state, so that none of them deletes or changes the restored rows.
+        description: Restore scheduled events in the disabled state, so that none of them deletes or changes the restored rows. If empty, they are disabled in a copy, and run in a successor or in the cluster that was backed up.
         enum:
+          - ''
           - "true"
           - "false"
-        value: "false"
+        value: ''
       - name: until
-        description: 'Point in time: replay the binlog archive up to this time, including its time zone (2026-12-18T10:00:00+09:00). Use latest to replay the whole archive. backup=latest then selects the newest backup before the target, or a more complete one that is up to a week older.'
+        description: 'Point in time: replay the binlog archive up to this time, including its time zone (2026-12-18T10:00:00+09:00). Use latest to replay the whole archive. backup=latest then selects the newest backup before the target, or a more complete one that is up to a week older. In a restore, `backup` replays nothing, and a successor from backup=latest defaults to latest.'
         value: ''
       - name: until-gtid
         description: 'Point in time: replay the binlog archive, and stop just after this transaction.'
@@ -95,19 +106,19 @@ spec:
         description: 'Point in time: replay the binlog archive without these transactions (a GTID set).'
         value: ''
       - name: like
-        description: 'New cluster: name of a cluster whose settings the new cluster copies, or `backup` to copy the settings that are stored in the backup. The settings are storage, resources, mycnf, TLS, placement, service account and size. A parameter that differs from its default overrides the copied setting. If empty, no settings are copied.'
+        description: 'New cluster: name of a cluster whose settings the new cluster copies, or `backup` to copy the settings that are stored in the backup. The settings are storage, resources, mycnf, TLS, placement, service account and size, and the backup''s persisted variables. Other parameters override them. If empty, it is `backup` for a successor.'
         value: ''
       - name: servers
-        description: 'New cluster: number of MySQL servers. An odd number is recommended.'
-        value: "3"
+        description: 'New cluster: number of MySQL servers. An odd number is recommended. If empty, a copied spec sets it, or else it is 3.'
+        value: ''
       - name: routers
-        description: 'New cluster: number of MySQL Routers, which clients connect to.'
-        value: "2"
+        description: 'New cluster: number of MySQL Routers, which clients connect to. If empty, a copied spec sets it, or else it is 2.'
+        value: ''
       - name: version
         description: 'New cluster: MySQL version. If empty, the version of the server that was backed up is used.'
         value: ''
       - name: mycnf
-        description: 'New cluster: server settings of a new cluster, as name=value pairs separated by semicolons. They are added to the backup''s settings.'
+        description: 'New cluster: server settings of a new cluster, as name=value pairs separated by semicolons. They override the backup''s settings.'
         value: ''
       - name: storage
         description: 'New cluster: volume size of each new server. If empty, a profile or a copied spec sets it, or else it is 5Gi.'
@@ -262,13 +273,14 @@ spec:
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
+          - "--role={{=replace(inputs.parameters['role'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--clone={{=replace(inputs.parameters['clone'], '$', '$' + '$')}}"
-          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
           - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
           - "--storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}"
           - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
@@ -486,13 +498,14 @@ spec:
           - name: accept-missing
           - name: accept
           - name: keep-events-disabled
+          - name: role
+          - name: mycnf
           - name: like
           - name: abandon
           - name: dry-run
           - name: version
           - name: servers
           - name: clone
-          - name: mycnf
           - name: routers
           - name: storage
           - name: cpu
@@ -544,6 +557,26 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/not-copied
+          - name: final-servers
+            description: Server count at the end of the restore.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/final-servers
+          - name: role
+            description: The role of the new cluster, for the later steps.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/role
+          - name: like
+            description: The value of like for the later steps, which a successor has by default.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/like
+          - name: until
+            description: The value of until for the restore step, which a successor has by default.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/until
           - name: kind
             description: 'Kind of the backup: dump or physical.'
             valueFrom:
@@ -596,6 +629,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The verdict, and what was restored.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -623,6 +662,7 @@ spec:
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--role={{=replace(inputs.parameters['role'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
           - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
@@ -837,6 +877,7 @@ spec:
           - name: backup
           - name: accept
           - name: like
+          - name: role
           - name: servers
           - name: start-with
           - name: routers
@@ -870,6 +911,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The verdict, and what was restored.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -898,6 +945,7 @@ spec:
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--role={{=replace(inputs.parameters['role'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
           - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
@@ -1112,6 +1160,7 @@ spec:
           - name: backup
           - name: accept
           - name: like
+          - name: role
           - name: servers
           - name: start-with
           - name: routers
@@ -1145,6 +1194,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The verdict, and what was restored.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1383,6 +1438,8 @@ spec:
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
+          - "--role={{=replace(inputs.parameters['role'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
@@ -1602,6 +1659,8 @@ spec:
           - name: accept-missing
           - name: accept
           - name: keep-events-disabled
+          - name: role
+          - name: mycnf
           - name: like
           - name: abandon
           - name: dry-run
@@ -1663,7 +1722,7 @@ spec:
               default: ''
               path: /tmp/outputs/checked
           - name: verdict
-            description: 'Result of the restore: complete, or incomplete if the server refused some objects.'
+            description: 'Result of the restore: complete, or incomplete if missing-objects names anything.'
             globalName: verdict
             valueFrom:
               default: ''
@@ -1711,7 +1770,7 @@ spec:
               default: ''
               path: /tmp/outputs/next-committed
           - name: disabled-events
-            description: Events that were disabled on request or because they changed after the backup. Enable them with ALTER EVENT.
+            description: Events that do not run, in a copy or because their status is unknown. The output next enables them.
             globalName: disabled-events
             valueFrom:
               default: ''
@@ -1741,7 +1800,7 @@ spec:
               default: ''
               path: /tmp/outputs/plan
           - name: accounts-created
-            description: Accounts that the restore created, with the passwords of the backup.
+            description: Accounts that the restore created. With schemas or tables, they are locked definers.
             globalName: accounts-created
             valueFrom:
               default: ''
@@ -1758,6 +1817,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/rejected-secrets
+          - name: summary
+            description: The verdict, and what was restored.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -1864,6 +1929,10 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
+                - name: role
+                  value: '{{workflow.parameters.role}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
                 - name: like
                   value: '{{workflow.parameters.like}}'
                 - name: abandon
@@ -1877,7 +1946,7 @@ spec:
                 - name: parallel
                   value: '{{workflow.parameters.parallel}}'
                 - name: grow-to
-                  value: '{{workflow.parameters.servers}}'
+                  value: "1"
                 - name: chosen
                   value: ''
                 - name: can-ask
@@ -1967,6 +2036,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The verdict, and what was restored.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -2069,6 +2144,10 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
+                - name: role
+                  value: '{{workflow.parameters.role}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
                 - name: like
                   value: '{{workflow.parameters.like}}'
                 - name: abandon
@@ -2081,8 +2160,6 @@ spec:
                   value: '{{workflow.parameters.servers}}'
                 - name: clone
                   value: '{{workflow.parameters.clone}}'
-                - name: mycnf
-                  value: '{{workflow.parameters.mycnf}}'
                 - name: routers
                   value: '{{workflow.parameters.routers}}'
                 - name: storage
@@ -2112,7 +2189,9 @@ spec:
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
                 - name: like
-                  value: '{{workflow.parameters.like}}'
+                  value: '{{steps.find-backup.outputs.parameters.like}}'
+                - name: role
+                  value: '{{steps.find-backup.outputs.parameters.role}}'
                 - name: servers
                   value: '{{workflow.parameters.servers}}'
                 - name: start-with
@@ -2155,7 +2234,9 @@ spec:
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
                 - name: like
-                  value: '{{workflow.parameters.like}}'
+                  value: '{{steps.find-backup.outputs.parameters.like}}'
+                - name: role
+                  value: '{{steps.find-backup.outputs.parameters.role}}'
                 - name: servers
                   value: '{{workflow.parameters.servers}}'
                 - name: start-with
@@ -2183,7 +2264,7 @@ spec:
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: create-copy
-            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true && ({{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{workflow.parameters.like}}'' != '''')'
+            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true && ({{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{steps.find-backup.outputs.parameters.like}}'' != '''')'
         - - name: deploy-cluster
             arguments:
               parameters:
@@ -2231,7 +2312,7 @@ spec:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
                 - name: until
-                  value: '{{workflow.parameters.until}}'
+                  value: '{{steps.find-backup.outputs.parameters.until}}'
                 - name: until-gtid
                   value: '{{workflow.parameters.until-gtid}}'
                 - name: before-gtid
@@ -2258,8 +2339,12 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
+                - name: role
+                  value: '{{steps.find-backup.outputs.parameters.role}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
                 - name: like
-                  value: '{{workflow.parameters.like}}'
+                  value: '{{steps.find-backup.outputs.parameters.like}}'
                 - name: abandon
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
@@ -2271,7 +2356,7 @@ spec:
                 - name: parallel
                   value: '{{workflow.parameters.parallel}}'
                 - name: grow-to
-                  value: '{{workflow.parameters.servers}}'
+                  value: '{{steps.find-backup.outputs.parameters.final-servers}}'
                 - name: chosen
                   value: '{{steps.find-backup.outputs.parameters.found}}'
             template: restore-backup
@@ -2337,6 +2422,10 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{workflow.parameters.keep-events-disabled}}'
+                - name: role
+                  value: '{{workflow.parameters.role}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
                 - name: like
                   value: '{{workflow.parameters.like}}'
                 - name: abandon
@@ -2350,7 +2439,7 @@ spec:
                 - name: parallel
                   value: '{{workflow.parameters.parallel}}'
                 - name: grow-to
-                  value: '{{workflow.parameters.servers}}'
+                  value: "1"
                 - name: chosen
                   value: ''
                 - name: can-ask
@@ -2395,6 +2484,8 @@ spec:
           - name: accept-missing
           - name: accept
           - name: keep-events-disabled
+          - name: role
+          - name: mycnf
           - name: like
           - name: abandon
           - name: dry-run
@@ -2449,6 +2540,10 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: role
+                  value: '{{inputs.parameters.role}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
                 - name: like
                   value: '{{inputs.parameters.like}}'
                 - name: abandon
@@ -2489,6 +2584,8 @@ spec:
           - name: accept-missing
           - name: accept
           - name: keep-events-disabled
+          - name: role
+          - name: mycnf
           - name: like
           - name: abandon
           - name: dry-run
@@ -2543,6 +2640,10 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: role
+                  value: '{{inputs.parameters.role}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
                 - name: like
                   value: '{{inputs.parameters.like}}'
                 - name: abandon
@@ -2601,6 +2702,8 @@ spec:
           - name: accept-missing
           - name: accept
           - name: keep-events-disabled
+          - name: role
+          - name: mycnf
           - name: like
           - name: abandon
           - name: dry-run
@@ -2655,6 +2758,10 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: role
+                  value: '{{inputs.parameters.role}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
                 - name: like
                   value: '{{inputs.parameters.like}}'
                 - name: abandon
@@ -2695,6 +2802,8 @@ spec:
           - name: accept-missing
           - name: accept
           - name: keep-events-disabled
+          - name: role
+          - name: mycnf
           - name: like
           - name: abandon
           - name: dry-run
@@ -2749,6 +2858,10 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: keep-events-disabled
                   value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: role
+                  value: '{{inputs.parameters.role}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
                 - name: like
                   value: '{{inputs.parameters.like}}'
                 - name: abandon
@@ -2878,6 +2991,7 @@ spec:
           - backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}
           - from-cluster={{=replace(inputs.parameters['from-cluster'], '$', '$' + '$')}}
           - create={{=replace(inputs.parameters['create'], '$', '$' + '$')}}
+          - role={{=replace(inputs.parameters['role'], '$', '$' + '$')}}
           - schemas={{=replace(inputs.parameters['schemas'], '$', '$' + '$')}}
           - tables={{=replace(inputs.parameters['tables'], '$', '$' + '$')}}
           - replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}
@@ -2957,6 +3071,8 @@ spec:
             value: ''
           - name: create
             value: "false"
+          - name: role
+            value: auto
           - name: schemas
             value: ''
           - name: tables
@@ -2972,7 +3088,7 @@ spec:
           - name: accept
             value: ''
           - name: keep-events-disabled
-            value: "false"
+            value: ''
           - name: until
             value: ''
           - name: until-gtid
@@ -2984,9 +3100,9 @@ spec:
           - name: like
             value: ''
           - name: servers
-            value: "3"
+            value: ''
           - name: routers
-            value: "2"
+            value: ''
           - name: version
             value: ''
           - name: mycnf
@@ -3194,7 +3310,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Restore a backup: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Restore a backup: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

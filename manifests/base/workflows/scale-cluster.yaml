@@ -22,7 +22,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: servers
         description: New number of MySQL servers. If empty, the number is not changed.
         value: ''
@@ -448,6 +448,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: Ended sessions, long pauses and interruptions. Empty if there were none.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1048,7 +1054,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Scale cluster: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Scale cluster: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

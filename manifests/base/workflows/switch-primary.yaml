@@ -23,7 +23,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: to
         description: Pod of the new primary. If empty, the step chooses a member that is ONLINE, caught up, not diverged and on a healthy node. The highest group_replication_member_weight wins, and the lowest lag breaks a tie.
         value: ''
@@ -472,6 +472,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: Summary of the switch or the dry run, with the reason for the choice.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -833,7 +839,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Switch primary: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Switch primary: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

@@ -266,6 +266,8 @@ spec:
             function forms.version(text)
             return text:match("^[vV](%d.*)$") or text
             end
+            local keys = type(event.header) == "table" and event.header["Idempotency-Key"]
+            if type(keys) == "table" and type(keys[1]) == "string" then keys[1] = keys[1]:match('^"([^"]*)"$') or keys[1] end
             for name, value in pairs(type(event.body) == "table" and event.body or {}) do
             local form = form_of[name]
             if value == 0 or value == 1 then value = value == 0 and "0" or "1" end
@@ -418,9 +420,7 @@ spec:
             {name='tables',kind='text',may_be_empty=true,default='',spelling='names',text=t[17]},
             {name='invisible-key',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
             {name='accept-missing',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
-            {name='keep-events-disabled',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
-            {name='servers',kind='integer',least=1,most=9,default='3',spelling='number'},
-            {name='routers',kind='integer',least=0,most=9,default='2',spelling='number'},
+            {name='keep-events-disabled',kind='boolean',may_be_empty=true,allowed={'','true','false'},default='',spelling='boolean'},
             {name='clone',kind='enum',allowed={'auto','always','never'},default='auto',spelling='choice'},
             {name='method',kind='enum',allowed={'pod','server'},default='pod',spelling='choice'},
             {name='since',kind='text',may_be_empty=true,default='',spelling='time',text=t[18]},
@@ -458,14 +458,14 @@ spec:
             ['node-drain-drill']={r[1],r[50],r[51],r[21],r[52],r[53],r[25],r[26],r[27],r[28],r[29],r[30],r[31],r[32],r[33],r[34],expires=true},
             ['prune-backups']={r[1],r[54]},
             ['recover-table']={r[1],r[55],r[56],r[57],r[58],r[59],r[60],r[21],priority=10,expires=true},
-            ['restore']={r[1],r[61],r[62],r[63],r[64],r[65],r[66],r[67],r[2],r[68],r[56],r[57],r[58],r[59],r[69],r[70],r[13],r[14],r[16],r[71],r[21],r[17],r[18],r[19],r[20],priority=10,expires=true},
-            ['rolling-restart']={r[1],r[72],r[73],r[74],r[75],r[21],expires=true},
-            ['scale-cluster']={r[1],r[11],r[12],r[76],r[21],r[16],expires=true},
-            ['set-config']={r[1],r[74],r[21],expires=true},
-            ['set-topology']={r[1],r[77],r[78],r[79],r[80],r[21],expires=true},
-            ['switch-primary']={r[1],r[81],r[75],r[82],r[83],r[21],r[84],r[85],priority=10,expires=true},
-            ['upgrade-cluster']={r[1],r[86],r[87],r[75],r[21],r[74],expires=true},
-            ['verify-backup']={r[1],r[60],r[88],r[89],r[90],r[91],r[92],r[93],r[2],r[94],r[95],r[96],r[5]}}
+            ['restore']={r[1],r[61],r[62],r[63],r[64],r[65],r[66],r[67],r[2],r[68],r[56],r[57],r[58],r[59],r[11],r[12],r[13],r[14],r[16],r[69],r[21],r[17],r[18],r[19],r[20],priority=10,expires=true},
+            ['rolling-restart']={r[1],r[70],r[71],r[72],r[73],r[21],expires=true},
+            ['scale-cluster']={r[1],r[11],r[12],r[74],r[21],r[16],expires=true},
+            ['set-config']={r[1],r[72],r[21],expires=true},
+            ['set-topology']={r[1],r[75],r[76],r[77],r[78],r[21],expires=true},
+            ['switch-primary']={r[1],r[79],r[73],r[80],r[81],r[21],r[82],r[83],priority=10,expires=true},
+            ['upgrade-cluster']={r[1],r[84],r[85],r[73],r[21],r[72],expires=true},
+            ['verify-backup']={r[1],r[60],r[86],r[87],r[88],r[89],r[90],r[91],r[2],r[92],r[93],r[94],r[5]}}
             return own, function(name) return ({})[name] end
       resources:
         limits:

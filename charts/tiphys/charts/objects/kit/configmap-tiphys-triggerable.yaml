@@ -105,13 +105,13 @@ data:
     {"name": "invisible-key", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
     {"name": "accept-missing", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
     {"name": "parallel", "default": "4", "kind": "integer", "minimum": 1, "maximum": 32}
-    {"name": "keep-events-disabled", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
+    {"name": "keep-events-disabled", "default": "", "enum": ["", "true", "false"], "kind": "boolean"}
     {"name": "until", "default": "", "kind": "text", "text": {"name": "a time such as 2026-12-18T10:00:00+09:00, or latest", "alphabet": "A-Za-z0-9:.,+/_=@() -", "max_length": 100, "first": "A-Za-z0-9:.,+/_=@() -", "last": "A-Za-z0-9:.,+/_=@() -", "form": "", "example": ""}}
     {"name": "until-gtid", "default": "", "kind": "text", "text": {"name": "a GTID such as UUID:42", "alphabet": "A-Za-z0-9_:, -", "max_length": 4000, "first": "A-Za-z0-9_:, -", "last": "A-Za-z0-9_:, -", "form": "gtids", "example": "3e11fa47-71ca-11e1-9e33-c80aa9429562:42"}}
     {"name": "before-gtid", "default": "", "kind": "text", "text": {"name": "a GTID such as UUID:42", "alphabet": "A-Za-z0-9_:, -", "max_length": 4000, "first": "A-Za-z0-9_:, -", "last": "A-Za-z0-9_:, -", "form": "gtids", "example": "3e11fa47-71ca-11e1-9e33-c80aa9429562:42"}}
     {"name": "skip-gtid", "default": "", "kind": "text", "text": {"name": "a GTID such as UUID:42", "alphabet": "A-Za-z0-9_:, -", "max_length": 4000, "first": "A-Za-z0-9_:, -", "last": "A-Za-z0-9_:, -", "form": "gtids", "example": "3e11fa47-71ca-11e1-9e33-c80aa9429562:42"}}
-    {"name": "servers", "default": "3", "kind": "integer", "minimum": 1, "maximum": 9}
-    {"name": "routers", "default": "2", "kind": "integer", "minimum": 0, "maximum": 9}
+    {"name": "servers", "default": "", "kind": "integer", "minimum": 1, "maximum": 9}
+    {"name": "routers", "default": "", "kind": "integer", "minimum": 0, "maximum": 9}
     {"name": "version", "default": "", "kind": "text", "text": {"name": "a version", "alphabet": "0-9.", "max_length": 12, "first": "0-9", "last": "0-9", "form": "version", "example": "9.7.4"}}
     {"name": "storage", "default": "", "kind": "text", "text": {"name": "a size", "alphabet": "0-9A-Za-z.", "max_length": 16, "first": "1-9", "last": "0-9A-Za-z", "form": "size", "example": "5Gi"}}
     {"name": "timeout-seconds", "default": "", "kind": "integer", "minimum": 10, "maximum": 7200}

@@ -71,6 +71,7 @@ rules:
       - services
     verbs:
       - get
+      - list
   - apiGroups:
       - ''
     resources:

@@ -21,7 +21,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: max-lag-seconds
         description: Maximum delay in seconds between a commit and its arrival in S3. Lower values create more, smaller objects.
         value: "10"

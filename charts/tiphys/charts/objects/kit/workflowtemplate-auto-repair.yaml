@@ -18,7 +18,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: operator-seconds
         description: Time in seconds that the operator gets before repair-cluster starts. It retries once a minute.
         value: "75"

@@ -23,7 +23,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: include
         description: Schemas and tables (schema.table) to back up, separated by commas; * and ? are wildcards. Put names that contain a dot in backticks. By default, everything is backed up.
         value: ''
@@ -41,7 +41,7 @@ spec:
           - physical
         value: tiphys
       - name: server
-        description: 'Server to read from: a pod name, primary or secondary. The default is the secondary with the least lag, or the primary if no secondary can be backed up.'
+        description: 'Server to read from: a pod name, primary or secondary. The default is the secondary with the least lag, or the primary if no secondary catches up. With any other value, such a lag fails the run.'
         value: ''
       - name: rate-limit
         description: Maximum read rate in MB of row data per second, across all connections. Use 0 for no limit.

@@ -27,7 +27,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: fail-on
         description: Lowest severity that makes the run fail. The exit code is 30 for warnings and 31 for critical findings.
         enum:

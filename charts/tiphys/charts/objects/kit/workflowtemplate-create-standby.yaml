@@ -20,7 +20,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: from-bucket
         description: Secret with the keys of tiphys-s3 for another bucket that has the backup. That bucket is only read.
         value: ''
@@ -28,7 +28,7 @@ spec:
         description: Namespace of the cluster that was backed up. Without from-bucket, this selects the mirror that was pulled from that namespace, if there is one.
         value: ''
       - name: from-cluster
-        description: Cluster to follow. It need not exist here.
+        description: Required. Cluster to follow. It need not exist here.
       - name: backup
         description: The source's backup from which a new standby starts.
         value: latest
@@ -45,7 +45,7 @@ spec:
         description: Seconds to wait for the servers, and for the Routers and the follower.
         value: "600"
       - name: like
-        description: Name of a cluster whose settings the new cluster copies, or `backup` to copy the settings that are stored in the backup. The settings are storage, resources, mycnf, TLS, placement, service account and size. A parameter that differs from its default overrides the copied setting. If empty, no settings are copied.
+        description: Name of a cluster whose settings the new cluster copies, or `backup` to copy the settings that are stored in the backup. The settings are storage, resources, mycnf, TLS, placement, service account and size, and the backup's persisted variables. Other parameters override them. If empty, it is `backup` for a successor.
         value: ''
       - name: dry-run
         description: Show the plan without changing anything. Fails if the real run would be refused.
@@ -54,13 +54,13 @@ spec:
           - "false"
         value: "false"
       - name: servers
-        description: Number of MySQL servers. An odd number is recommended.
-        value: "3"
+        description: Number of MySQL servers. An odd number is recommended. If empty, a copied spec sets it, or else it is 3.
+        value: ''
       - name: version
         description: MySQL version. If empty, the version of the server that was backed up is used.
         value: ''
       - name: mycnf
-        description: Server settings of a new cluster, as name=value pairs separated by semicolons. They are added to the backup's settings.
+        description: Server settings of a new cluster, as name=value pairs separated by semicolons. They override the backup's settings.
         value: ''
       - name: storage
         description: Volume size of each new server. If empty, a profile or a copied spec sets it, or else it is 5Gi.
@@ -479,13 +479,14 @@ spec:
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
+          - "--role={{=replace(inputs.parameters['role'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--clone={{=replace(inputs.parameters['clone'], '$', '$' + '$')}}"
-          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
           - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
           - "--storage={{=replace(inputs.parameters['storage'], '$', '$' + '$')}}"
           - "--cpu={{=replace(inputs.parameters['cpu'], '$', '$' + '$')}}"
@@ -703,13 +704,14 @@ spec:
           - name: accept-missing
           - name: accept
           - name: keep-events-disabled
+          - name: role
+          - name: mycnf
           - name: like
           - name: abandon
           - name: dry-run
           - name: version
           - name: servers
           - name: clone
-          - name: mycnf
           - name: routers
           - name: storage
           - name: cpu
@@ -761,6 +763,26 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/not-copied
+          - name: final-servers
+            description: Server count at the end of the restore.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/final-servers
+          - name: role
+            description: The role of the new cluster, for the later steps.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/role
+          - name: like
+            description: The value of like for the later steps, which a successor has by default.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/like
+          - name: until
+            description: The value of until for the restore step, which a successor has by default.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/until
           - name: kind
             description: 'Kind of the backup: dump or physical.'
             valueFrom:
@@ -813,6 +835,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The plan or the result.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -840,6 +868,7 @@ spec:
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--role={{=replace(inputs.parameters['role'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
           - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
@@ -1054,6 +1083,7 @@ spec:
           - name: backup
           - name: accept
           - name: like
+          - name: role
           - name: servers
           - name: start-with
           - name: routers
@@ -1087,6 +1117,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The plan or the result.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1115,6 +1151,7 @@ spec:
           - "--backup={{=replace(inputs.parameters['backup'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
+          - "--role={{=replace(inputs.parameters['role'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--start-with={{=replace(inputs.parameters['start-with'], '$', '$' + '$')}}"
           - "--routers={{=replace(inputs.parameters['routers'], '$', '$' + '$')}}"
@@ -1329,6 +1366,7 @@ spec:
           - name: backup
           - name: accept
           - name: like
+          - name: role
           - name: servers
           - name: start-with
           - name: routers
@@ -1362,6 +1400,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The plan or the result.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1600,6 +1644,8 @@ spec:
           - "--accept-missing={{=replace(inputs.parameters['accept-missing'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--keep-events-disabled={{=replace(inputs.parameters['keep-events-disabled'], '$', '$' + '$')}}"
+          - "--role={{=replace(inputs.parameters['role'], '$', '$' + '$')}}"
+          - "--mycnf={{=replace(inputs.parameters['mycnf'], '$', '$' + '$')}}"
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
@@ -1819,6 +1865,8 @@ spec:
           - name: accept-missing
           - name: accept
           - name: keep-events-disabled
+          - name: role
+          - name: mycnf
           - name: like
           - name: abandon
           - name: dry-run
@@ -1880,7 +1928,7 @@ spec:
               default: ''
               path: /tmp/outputs/checked
           - name: verdict
-            description: 'Result of the restore: complete, or incomplete if the server refused some objects.'
+            description: 'Result of the restore: complete, or incomplete if missing-objects names anything.'
             globalName: verdict
             valueFrom:
               default: ''
@@ -1928,7 +1976,7 @@ spec:
               default: ''
               path: /tmp/outputs/next-committed
           - name: disabled-events
-            description: Events that were disabled on request or because they changed after the backup. Enable them with ALTER EVENT.
+            description: Events that do not run, in a copy or because their status is unknown. The output next enables them.
             globalName: disabled-events
             valueFrom:
               default: ''
@@ -1958,7 +2006,7 @@ spec:
               default: ''
               path: /tmp/outputs/plan
           - name: accounts-created
-            description: Accounts that the restore created, with the passwords of the backup.
+            description: Accounts that the restore created. With schemas or tables, they are locked definers.
             globalName: accounts-created
             valueFrom:
               default: ''
@@ -1975,6 +2023,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/rejected-secrets
+          - name: summary
+            description: The verdict, and what was restored.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
           - name: internal_unchanged
             globalName: internal_unchanged
             valueFrom:
@@ -2057,6 +2111,10 @@ spec:
                   value: ''
                 - name: keep-events-disabled
                   value: "true"
+                - name: role
+                  value: auto
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
                 - name: like
                   value: '{{workflow.parameters.like}}'
                 - name: abandon
@@ -2069,8 +2127,6 @@ spec:
                   value: '{{workflow.parameters.servers}}'
                 - name: clone
                   value: auto
-                - name: mycnf
-                  value: '{{workflow.parameters.mycnf}}'
                 - name: routers
                   value: "0"
                 - name: storage
@@ -2098,7 +2154,9 @@ spec:
                 - name: accept
                   value: ''
                 - name: like
-                  value: '{{workflow.parameters.like}}'
+                  value: '{{steps.find-backup.outputs.parameters.like}}'
+                - name: role
+                  value: '{{steps.find-backup.outputs.parameters.role}}'
                 - name: servers
                   value: '{{workflow.parameters.servers}}'
                 - name: start-with
@@ -2141,7 +2199,9 @@ spec:
                 - name: accept
                   value: ''
                 - name: like
-                  value: '{{workflow.parameters.like}}'
+                  value: '{{steps.find-backup.outputs.parameters.like}}'
+                - name: role
+                  value: '{{steps.find-backup.outputs.parameters.role}}'
                 - name: servers
                   value: '{{workflow.parameters.servers}}'
                 - name: start-with
@@ -2169,7 +2229,7 @@ spec:
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: create-copy
-            when: '{{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{workflow.parameters.like}}'' != '''''
+            when: '{{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{steps.find-backup.outputs.parameters.like}}'' != '''''
         - - name: deploy-cluster
             arguments:
               parameters:
@@ -2217,7 +2277,7 @@ spec:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
                 - name: until
-                  value: ''
+                  value: '{{steps.find-backup.outputs.parameters.until}}'
                 - name: until-gtid
                   value: ''
                 - name: before-gtid
@@ -2244,8 +2304,12 @@ spec:
                   value: ''
                 - name: keep-events-disabled
                   value: "true"
+                - name: role
+                  value: '{{steps.find-backup.outputs.parameters.role}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
                 - name: like
-                  value: '{{workflow.parameters.like}}'
+                  value: '{{steps.find-backup.outputs.parameters.like}}'
                 - name: abandon
                   value: "false"
                 - name: dry-run
@@ -2257,7 +2321,7 @@ spec:
                 - name: parallel
                   value: '{{workflow.parameters.parallel}}'
                 - name: grow-to
-                  value: '{{workflow.parameters.servers}}'
+                  value: '{{steps.find-backup.outputs.parameters.final-servers}}'
                 - name: chosen
                   value: '{{steps.find-backup.outputs.parameters.found}}'
             template: restore-backup
@@ -2627,6 +2691,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The plan or the result.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -3066,7 +3136,7 @@ spec:
           - name: dry-run
             value: "false"
           - name: servers
-            value: "3"
+            value: ''
           - name: version
             value: ''
           - name: mycnf
@@ -3270,7 +3340,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Create a standby: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Create a standby: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

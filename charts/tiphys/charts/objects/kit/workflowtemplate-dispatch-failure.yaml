@@ -16,9 +16,9 @@ spec:
   arguments:
     parameters:
       - name: pod
-        description: Name of the server's pod.
+        description: Required. Name of the server's pod.
       - name: change
-        description: Observed change in the pod's state.
+        description: Required. Observed change in the pod's state.
         enum:
           - stopped
           - deleted

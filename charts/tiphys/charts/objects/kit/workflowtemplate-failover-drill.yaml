@@ -24,9 +24,9 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: fault
-        description: Fault to inject into the primary. switchover is a planned primary change. delete-pod and restart-container shut down its pod or container cleanly. crash kills mysqld. freeze suspends mysqld and partition blocks its network, both for hold-seconds. router-kill kills a Router instead. quorum-loss kills a majority of the servers and full-outage kills all of them; both require allow-outage.
+        description: Required. Fault to inject into the primary. switchover is a planned primary change. delete-pod and restart-container shut down its pod or container cleanly. crash kills mysqld. freeze suspends mysqld and partition blocks its network, both for hold-seconds. router-kill kills a Router instead. quorum-loss kills a majority of the servers and full-outage kills all of them; both require allow-outage.
         enum:
           - switchover
           - delete-pod
@@ -465,6 +465,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -555,6 +561,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -892,6 +904,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1935,7 +1953,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Failover drill: {{workflow.parameters.cluster}}, {{workflow.parameters.fault}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Failover drill: {{workflow.parameters.cluster}}, {{workflow.parameters.fault}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

@@ -24,9 +24,9 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: file
-        description: Key of the SQL file in the bucket, without s3-prefix.
+        description: Required. Key of the SQL file in the bucket, without s3-prefix.
       - name: schema
         description: Schema to import into. A file that changes any other schema is refused.
         value: ''
@@ -59,6 +59,9 @@ spec:
         value: ''
       - name: definer
         description: Existing account for views and stored programs whose definer is missing or root.
+        value: ''
+      - name: time-zone
+        description: Time zone of the file's TIMESTAMP values, such as +00:00. It is needed if the file does not set one.
         value: ''
   artifactGC:
     strategy: Never
@@ -126,6 +129,7 @@ spec:
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
           - "--accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}"
           - "--definer={{=replace(inputs.parameters['definer'], '$', '$' + '$')}}"
+          - "--time-zone={{=replace(inputs.parameters['time-zone'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -330,6 +334,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: definer
+          - name: time-zone
           - name: can-ask
             value: "false"
       outputs:
@@ -341,7 +346,7 @@ spec:
               default: ''
               path: /tmp/outputs/verdict
           - name: summary
-            description: The file's objects, and each adaptation and skipped statement.
+            description: The result, the file's objects, and each adaptation and skipped statement.
             globalName: summary
             valueFrom:
               default: ''
@@ -625,6 +630,8 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: definer
                   value: '{{workflow.parameters.definer}}'
+                - name: time-zone
+                  value: '{{workflow.parameters.time-zone}}'
                 - name: can-ask
                   value: "true"
             template: import-plan-or-import-sql-run
@@ -712,6 +719,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The result, the file's objects, and each adaptation and skipped statement.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -799,6 +812,8 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: definer
                   value: '{{workflow.parameters.definer}}'
+                - name: time-zone
+                  value: '{{workflow.parameters.time-zone}}'
                 - name: can-ask
                   value: "true"
             template: import-approved-import-sql-run
@@ -817,6 +832,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: definer
+          - name: time-zone
           - name: can-ask
       outputs:
         parameters:
@@ -853,6 +869,8 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
+                - name: time-zone
+                  value: '{{inputs.parameters.time-zone}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: import-plan-or-import-sql-run-slot
@@ -871,6 +889,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: definer
+          - name: time-zone
           - name: can-ask
       outputs:
         parameters:
@@ -905,6 +924,8 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
+                - name: time-zone
+                  value: '{{inputs.parameters.time-zone}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: import-sql
@@ -935,6 +956,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: definer
+          - name: time-zone
           - name: can-ask
       outputs:
         parameters:
@@ -971,6 +993,8 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
+                - name: time-zone
+                  value: '{{inputs.parameters.time-zone}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: import-approved-import-sql-run-slot
@@ -989,6 +1013,7 @@ spec:
           - name: dry-run
           - name: accept
           - name: definer
+          - name: time-zone
           - name: can-ask
       outputs:
         parameters:
@@ -1023,6 +1048,8 @@ spec:
                   value: '{{inputs.parameters.accept}}'
                 - name: definer
                   value: '{{inputs.parameters.definer}}'
+                - name: time-zone
+                  value: '{{inputs.parameters.time-zone}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: import-sql
@@ -1130,6 +1157,7 @@ spec:
           - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
           - accept={{=replace(inputs.parameters['accept'], '$', '$' + '$')}}
           - definer={{=replace(inputs.parameters['definer'], '$', '$' + '$')}}
+          - time-zone={{=replace(inputs.parameters['time-zone'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -1186,6 +1214,8 @@ spec:
             value: ''
           - name: definer
             value: ''
+          - name: time-zone
+            value: ''
       outputs:
         parameters:
           - name: run
@@ -1241,7 +1271,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Import a SQL file: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Import a SQL file: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

@@ -20,9 +20,12 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: source
-        description: Secret with the source's host, port, user, password and optionally ca.crt. Required to start a move.
+        description: Secret with the source's host, port, user, password and optionally ca.crt.
+        value: ''
+      - name: from-cluster
+        description: InnoDBCluster in this namespace to move from, instead of source. The run creates its own account there.
         value: ''
       - name: include
         description: 'Schemas to move, separated by commas; * and ? are wildcards. Default: all.'
@@ -137,6 +140,7 @@ spec:
         args:
           - "--cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}"
           - "--source={{=replace(inputs.parameters['source'], '$', '$' + '$')}}"
+          - "--from-cluster={{=replace(inputs.parameters['from-cluster'], '$', '$' + '$')}}"
           - "--include={{=replace(inputs.parameters['include'], '$', '$' + '$')}}"
           - "--exclude={{=replace(inputs.parameters['exclude'], '$', '$' + '$')}}"
           - "--follow={{=replace(inputs.parameters['follow'], '$', '$' + '$')}}"
@@ -345,6 +349,7 @@ spec:
         parameters:
           - name: cluster
           - name: source
+          - name: from-cluster
           - name: include
           - name: exclude
           - name: follow
@@ -491,6 +496,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The plan or the result, with the accounts that were not copied.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -562,6 +573,8 @@ spec:
                   value: '{{workflow.parameters.cluster}}'
                 - name: source
                   value: '{{workflow.parameters.source}}'
+                - name: from-cluster
+                  value: '{{workflow.parameters.from-cluster}}'
                 - name: include
                   value: '{{workflow.parameters.include}}'
                 - name: exclude
@@ -607,6 +620,8 @@ spec:
                   value: '{{workflow.parameters.cluster}}'
                 - name: source
                   value: '{{workflow.parameters.source}}'
+                - name: from-cluster
+                  value: '{{workflow.parameters.from-cluster}}'
                 - name: include
                   value: '{{workflow.parameters.include}}'
                 - name: exclude
@@ -640,6 +655,7 @@ spec:
         parameters:
           - name: cluster
           - name: source
+          - name: from-cluster
           - name: include
           - name: exclude
           - name: follow
@@ -671,6 +687,8 @@ spec:
                   value: '{{inputs.parameters.cluster}}'
                 - name: source
                   value: '{{inputs.parameters.source}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
                 - name: include
                   value: '{{inputs.parameters.include}}'
                 - name: exclude
@@ -704,6 +722,7 @@ spec:
         parameters:
           - name: cluster
           - name: source
+          - name: from-cluster
           - name: include
           - name: exclude
           - name: follow
@@ -735,6 +754,8 @@ spec:
                   value: '{{inputs.parameters.cluster}}'
                 - name: source
                   value: '{{inputs.parameters.source}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
                 - name: include
                   value: '{{inputs.parameters.include}}'
                 - name: exclude
@@ -868,6 +889,7 @@ spec:
           - migrate-in
           - cluster={{=replace(inputs.parameters['cluster'], '$', '$' + '$')}}
           - source={{=replace(inputs.parameters['source'], '$', '$' + '$')}}
+          - from-cluster={{=replace(inputs.parameters['from-cluster'], '$', '$' + '$')}}
           - include={{=replace(inputs.parameters['include'], '$', '$' + '$')}}
           - exclude={{=replace(inputs.parameters['exclude'], '$', '$' + '$')}}
           - follow={{=replace(inputs.parameters['follow'], '$', '$' + '$')}}
@@ -921,6 +943,8 @@ spec:
         parameters:
           - name: cluster
           - name: source
+            value: ''
+          - name: from-cluster
             value: ''
           - name: include
             value: ''
@@ -991,7 +1015,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Move in from a server: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Move in from a server: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

@@ -22,9 +22,9 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: member
-        description: Pod of the member to rebuild, or its ordinal, such as 2.
+        description: Required. Pod of the member to rebuild, or its ordinal, such as 2.
       - name: accept
         description: 'Losses to accept, separated by commas. errant-transactions: discard the member''s transactions that the group lacks. divergence: discard rows and transactions that differ from the primary''s, and take other members with such transactions out of the group. uncompared: do not compare the member''s rows with the primary''s, as is also the case with divergence. unreachable: delete the data of a member that does not respond, without checking it. newer-data: go on although most servers do not respond and may be ahead of the group, as after repair-cluster.'
         value: ''
@@ -193,6 +193,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: Summary of the rebuild and of the final checks.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -410,6 +416,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: Summary of the rebuild and of the final checks.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -834,7 +846,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Rebuild member: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Rebuild member: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

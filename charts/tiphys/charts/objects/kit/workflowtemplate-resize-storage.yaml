@@ -22,9 +22,9 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: storage
-        description: New size of each server's volume, such as 20Gi (powers of 1024) or 20G (powers of 1000).
+        description: Required. New size of each server's volume, such as 20Gi (powers of 1024) or 20G (powers of 1000).
       - name: timeout-seconds
         description: Seconds to wait for the volumes to grow, not counting restarts.
         value: "900"
@@ -415,6 +415,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The plan of a dry run, or the size of each volume and any remaining work.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -753,7 +759,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Resize storage: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Resize storage: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

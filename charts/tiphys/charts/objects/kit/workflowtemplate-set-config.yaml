@@ -13,7 +13,8 @@ metadata:
       not start with it, all changes are rolled back. Without `settings`, the run resets any variable that differs from
       `spec.mycnf`. `dry-run` shows the differences and the plan.
 
-      In a cluster of one or two servers, a restart needs `allow-outage`.
+      In a cluster of one or two servers, a restart needs `allow-outage`. Stored settings can be removed with
+      `name=DEFAULT` even while members are down.
     workflows.argoproj.io/description: Changes server settings on all members.
     workflows.argoproj.io/title: Set config
   labels:
@@ -25,7 +26,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: settings
         description: Variables to set, as name=value pairs on separate lines or separated by semicolons or commas, or as a my.cnf fragment. name=DEFAULT removes a setting. If empty, the run corrects any differences from spec.mycnf on the members and in the ConfigMap.
         value: ''
@@ -420,6 +421,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: Summary of the changes or the dry run, with any notes.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -970,7 +977,7 @@ spec:
       emptyDir: {}
   workflowMetadata:
     annotations:
-      workflows.argoproj.io/title: 'Set config: {{workflow.parameters.cluster}}'
+      workflows.argoproj.io/title: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''(Dry run) '' : ''''}}Set config: {{workflow.parameters.cluster}}'
     labels:
       app.kubernetes.io/part-of: tiphys
       tiphys.dev/public: "true"

@@ -16,7 +16,7 @@ spec:
   arguments:
     parameters:
       - name: template
-        description: Template to run.
+        description: Required. Template to run.
         enum:
           - backup
           - verify-backup

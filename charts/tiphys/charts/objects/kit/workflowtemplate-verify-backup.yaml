@@ -28,7 +28,7 @@ spec:
   arguments:
     parameters:
       - name: cluster
-        description: Name of the InnoDBCluster.
+        description: Required. Name of the InnoDBCluster.
       - name: backup
         description: Name of the backup, or latest for the cluster's newest backup.
         value: latest
@@ -467,6 +467,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -686,6 +692,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -783,6 +795,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1028,6 +1046,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1270,6 +1294,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1505,6 +1535,12 @@ spec:
             valueFrom:
               default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
               path: /tmp/outputs/next
+          - name: summary
+            description: The result in words.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
       retryStrategy:
         backoff:
           duration: "2s"
