@@ -79,8 +79,12 @@ def _endpoints(selector, pods):
 @contextmanager
 def tunnelling(routes):
     """Forward every MySQL connection of this process during the block."""
+    open_directly = MySQLTCPSocket.open_connection
 
     def open_connection(self):
+        if self.server_host == LOOPBACK:  # A certificate is read through a port forward of its own.
+            open_directly(self)
+            return
         try:
             self.sock = routes.connect(self.server_host, self.server_port)
         except ToolError as error:
