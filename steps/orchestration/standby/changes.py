@@ -1,6 +1,6 @@
 """Distinguishes the application's transactions from those that concern only the cluster that committed them."""
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from itertools import chain, islice
 
 from steps.backups.binlogs.impact.catalog import OWN_SCHEMAS
@@ -10,11 +10,13 @@ from steps.backups.binlogs.impact.table_names import rewritten_rename
 from steps.backups.binlogs.statements.accounts import parse_account_change
 from steps.backups.binlogs.statements.query_event import is_begin, read_query
 from steps.backups.binlogs.statements.statement import MAINTENANCE, Statement, parse
+from steps.backups.binlogs.two_phase import Part, Phase
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS, Selection
 from steps.clients.mysql.binlog.events import QUERY, Event, Transaction
 from steps.clients.mysql.binlog.payload import plain_events
 from steps.clients.mysql.binlog.rows import TABLE_MAP, TableMap, read_table_map
 from steps.clients.mysql.binlog.scanner import Handling
+from steps.clients.mysql.gtid import Gtid
 from steps.clients.mysql.tokens import Name
 from steps.core.errors import StepError
 
@@ -41,13 +43,21 @@ class _WithoutOwnSchemas(Script):
 _FILTER_ROWS = _WithoutOwnSchemas(edits={_START: {}})
 
 
-def for_standby(transaction: Transaction, checksum_bytes: int, accounts: Selection) -> Iterator[Event]:
-    """Return a transaction's events without the changes to the source's own schemas and accounts. Its GTID stays."""
-    events = plain_events(transaction.events, checksum_bytes)
+def for_standby(
+    gtid: Gtid, part: Part, checksum_bytes: int, accounts: Selection, prepared: Container[str]
+) -> Iterator[Event]:
+    """Return a transaction's events without the changes to the source's own schemas and accounts. Its GTID stays.
+
+    Args:
+        prepared: The XIDs of the standby's prepared transactions. It lacks those that were prepared before its dump.
+    """
+    events = part.events
     # The rest of a large statement is kept in a list, because it is read again when it is sent.
     head = [Event(event.data, list(event.rest)) for event in islice(events, 2)]
     statement = _statement(head[-1], checksum_bytes)
-    rewrite = _rewrite(statement, accounts, str(transaction.gtid)) if statement else None
+    rewrite = _rewrite(statement, accounts, str(gtid)) if statement else None
+    if part.phase == Phase.ROLLBACK and part.xid not in prepared:
+        rewrite = OMIT
     script = _FILTER_ROWS if rewrite is None else Script(edits={_START: {1: rewrite}})
     return edit_transaction(script, _START, chain(head, events), checksum_bytes)
 

@@ -11,6 +11,7 @@ from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.binlogs.replay.channel import CONNECT_SECONDS, channel_status, check_applier, start_channel
 from steps.backups.binlogs.replay.feed import AHEAD_BYTES, KEEPALIVE_SECONDS, OutputLog
 from steps.backups.binlogs.replay.source_server import SourceServer, serve
+from steps.backups.binlogs.two_phase import Part, Phase
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
 from steps.backups.recovery.run import SETTINGS
@@ -19,6 +20,7 @@ from steps.clients.mysql.binlog.scanner import Batch, Scanner, Screen
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.held_gtids import executed
+from steps.clients.mysql.prepared_xa import read_prepared
 from steps.cluster.operations.standby_fence import Primary
 from steps.cluster.state.join_guard import BACKUP_LOCK_SQL
 from steps.cluster.state.restores.recovery import remove_channel
@@ -130,6 +132,7 @@ class _Feed:
         [(self._size_limit,)] = query(primary.connection, f"SELECT @@{TRANSACTION_LIMIT}")
         self._number = source.first_missing(position)
         self._sent = position
+        self._prepared = set(read_prepared(primary.connection))
         self._last_sent: Gtid | None = None
         self._output = OutputLog()
         self._unconfirmed: deque[tuple[GtidSet, int]] = deque()
@@ -171,10 +174,15 @@ class _Feed:
                 self._last_sent = item.last
             elif isinstance(item, Transaction):
                 self._check_size(item)
-                events = for_standby(item, reader.checksum_bytes, self._accounts)
+                part = Part(item.events, reader.checksum_bytes)
+                events = for_standby(item.gtid, part, reader.checksum_bytes, self._accounts, self._prepared)
                 yield from self._output.continue_from(piece.source, reader)
                 yield from map(self._output.rewrite, events)
                 self._last_sent = item.gtid
+                if part.phase == Phase.PREPARE:
+                    self._prepared.add(part.xid)
+                elif part.is_second:
+                    self._prepared.discard(part.xid)
 
     def _check_size(self, transaction: Transaction) -> None:
         if 0 < self._size_limit < transaction.size:  # MySQL's error is the same as in a failover.

@@ -46,7 +46,8 @@ class XaTransactions:
         if not part.is_second:
             return not analyzed.has_changes
         if prepared is None:
-            return False
+            # It was prepared before the backup, and a dump lacks it. See `ArchiveFeed` for a server that has it.
+            return part.phase == Phase.ROLLBACK
         if part.phase == Phase.ROLLBACK and prepared.gtid not in self._hints.rolled_back:
             self._rolled_back.append(prepared.gtid)
             # If only the rollback is skipped, the server must not be left with the prepared part.

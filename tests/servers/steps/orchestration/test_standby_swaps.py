@@ -17,6 +17,7 @@ from tests.help.backups.binlogs import plain_session, sql
 from tests.help.backups.sample_dump import restore
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.server_state import differences, read_state
+from tests.help.mysql.xa import prepare, rolled_back
 from tests.help.waiting import eventually
 
 pytestmark = pytest.mark.both_versions
@@ -107,3 +108,15 @@ def test_changes_to_application_accounts_are_writes(source):
         if str(each.gtid) in statements
     }
     assert found == expected
+
+
+@pytest.mark.variation
+def test_rollback_is_applied_only_if_the_standby_has_prepared_the_transaction(source, copy):
+    source.commit(*ORDERS, *prepare("DELETE FROM app.orders WHERE id = 1", xid="'applied'"))
+    follow(source, copy)
+    # A dump has the GTID of a prepared transaction, but not its rows.
+    in_dump = source.commit(*prepare("DELETE FROM app.orders WHERE id = 2", xid="'dumped'"))
+    sql(copy, f"SET GLOBAL gtid_purged = '+{in_dump}'")
+    source.commit("XA ROLLBACK 'dumped'", "XA ROLLBACK 'applied'", *rolled_back("DELETE FROM app.orders"))
+    follow(source, copy)
+    assert sql(copy, "TABLE app.orders") == [(1,), (2,), (3,)] and sql(copy, "XA RECOVER") == []

@@ -4,14 +4,17 @@ import pytest
 
 from steps.backups.binlogs.impact import analysis
 from steps.backups.binlogs.impact.analysis import Copy, analyze
+from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.binlogs.recovery_plan import RecoveryTarget, plan_recovery
 from steps.backups.binlogs.replay.channel import replay
 from steps.backups.catalog.listing import read_catalog
+from steps.backups.loading.rows import Target
+from steps.backups.recovery.run import recover
 from steps.clients.mysql.gtid import GtidSet
 from tests.help.backups.binlogs import sql
-from tests.help.backups.recovery import recover_into
+from tests.help.backups.recovery import empty, recover_into
 from tests.help.mysql.group import ROOT
-from tests.help.mysql.xa import committed, rolled_back
+from tests.help.mysql.xa import committed, prepare, rolled_back
 
 pytestmark = pytest.mark.variation
 
@@ -62,6 +65,26 @@ def test_continued_replay_rolls_back_what_the_earlier_one_has_prepared(books, co
     assert recover_into(copy, books, skip=mistake, until_gtid=first).prepared_xa
     replay(copy.address, ROOT, planned(books, skip=mistake), None)
     assert sql(copy, "TABLE app.books") == [(1, 100, 4)] and sql(copy, "XA RECOVER") == []
+
+
+def test_rollback_of_a_transaction_that_the_backup_lacks_is_left_out(books, copy):
+    books.commit(*prepare("UPDATE app.books SET price = 0"))
+    books.back_up()
+    books.commit("XA ROLLBACK 'x'", *committed("UPDATE app.books SET stock = 4"))
+    assert recover_into(copy, books).verdict == "complete"
+    assert sql(copy, "TABLE app.books") == [(1, 100, 4)] and sql(copy, "XA RECOVER") == []
+
+
+def test_commit_of_a_transaction_that_the_backup_lacks_needs_an_earlier_backup(books, copy):
+    books.commit(*prepare("UPDATE app.books SET price = 0"))
+    books.back_up()
+    books.commit("XA COMMIT 'x'")
+    with pytest.raises(TransactionRefused, match="restore an earlier backup"):
+        recover_into(copy, books)
+    empty(copy)
+    *_, earlier = read_catalog(books.bucket).backups
+    recover(Target(copy.address, ROOT), plan_recovery(books.bucket, [earlier], RecoveryTarget(), None))
+    assert sql(copy, "TABLE app.books") == [(1, 0, 5)]
 
 
 def test_rows_are_decoded_again_only_until_one_is_kept(books, monkeypatch):
