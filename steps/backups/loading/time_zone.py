@@ -6,19 +6,16 @@ source's tables only after a clone. The zone is therefore kept in an annotation,
 
 from __future__ import annotations
 
-import re
-
 from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import on_members
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.error_numbers import suppress_mysql
-from steps.clients.mysql.option_file import merge_settings, settings_of
+from steps.clients.mysql.option_file import is_named_zone, merge_settings, settings_of
 from steps.cluster.model.resource import Cluster
 from steps.core.log import log
 
 ANNOTATION = "tiphys.dev/restore-time-zone"
-_NEEDS_NO_TABLES = re.compile(r"SYSTEM|[+-]\d+:\d+", re.IGNORECASE)
 _UNKNOWN_TIME_ZONE = 1298
 
 
@@ -26,7 +23,7 @@ def defer_time_zone(resource: Object) -> None:
     """Move a named time zone from the `mycnf` of an InnoDBCluster that is about to be created to an annotation."""
     spec = resource["spec"]
     zone = settings_of(spec.get("mycnf", "")).get("time_zone")
-    if zone and not _NEEDS_NO_TABLES.fullmatch(zone):
+    if zone and is_named_zone(zone):
         mycnf = spec["mycnf"] if "[mysqld]" in spec["mycnf"] else f"[mysqld]\n{spec['mycnf']}"
         spec["mycnf"] = merge_settings(mycnf, {}, removed=["time_zone"])
         resource["metadata"].setdefault("annotations", {})[ANNOTATION] = zone

@@ -179,6 +179,11 @@ def merge_settings(
     return "\n".join(lines) + "\n"
 
 
+def is_named_zone(time_zone: str) -> bool:
+    """Return whether a time zone needs the time zone tables, which a new server lacks when it reads its option file."""
+    return not re.fullmatch(r"SYSTEM|[+-]\d+:\d+", time_zone, re.IGNORECASE)
+
+
 def same_value(one: str, other: str) -> bool:
     """Return whether two values are equivalent, such as ``ON`` and ``1``, or ``128M`` and ``134217728``."""
     return _normalized(one) == _normalized(other)

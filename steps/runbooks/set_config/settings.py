@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from steps.clients.mysql.option_file import same_value
+from steps.clients.mysql.option_file import is_named_zone, same_value
 from steps.cluster.model.config.settings_text import parse_settings
 from steps.cluster.model.spec.innodbcluster import RESERVED_VARIABLES
 from steps.cluster.operations.repair.lockout import SWITCHES
@@ -16,7 +16,6 @@ DEFAULT = "DEFAULT"
 """The value that requests the server's built-in default."""
 _SIZE = re.compile(r"(\d+)([KMGTPE])", re.IGNORECASE)
 _UNITS = "KMGTPE"
-_BUILT_IN_ZONE = re.compile(r"SYSTEM|[+-]\d+:\d+", re.IGNORECASE)
 
 _OPERATOR_MANAGED = "the operator manages it, and its value must be either unique or identical across members"
 _MANAGED_ELSEWHERE = "it is managed by another runbook or by Group Replication"
@@ -180,7 +179,7 @@ class Setting:
     @property
     def is_only_persisted(self) -> bool:
         """Whether it must stay out of the option file. A new server lacks the tables that define named time zones."""
-        return self.name == "time_zone" and not self.is_default and not _BUILT_IN_ZONE.fullmatch(self.written)
+        return self.name == "time_zone" and not self.is_default and is_named_zone(self.written)
 
     @property
     def is_stored(self) -> bool:
