@@ -123,7 +123,8 @@ def create_standby(options: StandbyOptions) -> StandbyOutputs:
     _wait_for_follower(kube, options, earlier)
     findings = _settled_findings(kube, options.cluster)
     unbound = retry_temporary(lambda: _unbound_accounts(kube, options.cluster), FAILOVER_SECONDS)
-    sentences = [f"{options.cluster} is read-only, except for {unbound}.", *(sentence(each.seen) for each in findings)]
+    fence = f"{options.cluster} is read-only, except for {unbound}. Its events do not run."
+    sentences = [fence, *(sentence(each.seen) for each in findings)]
     outputs = StandbyOutputs(role.shown_id, unbound, " ".join(sentences))
     offer(*advice_of(options.cluster, [each for each in findings if each.severity != OK]))
     if health(findings) == CRITICAL:

@@ -122,6 +122,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         self.parameters = self.options.stored(
             replace=self.replace, servers=self.create and options.grow_to, create=self.create
         )
+        self.accepts_missing = options.accept_missing
         self.cloned = unfinished_backup(self.resource, self.workflow)
         # Only find-backup's lease ends with the restore. verify-backup, which also calls this step, needs its own.
         self.lease = request.restore_lease if options.chosen else partial(read_lease, required=False)
@@ -254,8 +255,9 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
                 differences += absent_views(connection, self.entry, self.found.schemas if is_partial else None)
         if self.recovery and not self.keeps_events_disabled and outputs.disabled_events:
             differences += [f"status of event {name}" for name in outputs.disabled_events.split(",")]
-        # create-standby cannot accept differences, and a standby with them is better than none. The log names them.
-        return outputs if self.lineage.role is RestoreRole.STANDBY else with_differences(outputs, differences)
+        if self.lineage.role is RestoreRole.STANDBY and outputs.verdict == "complete":
+            self.accepts_missing = True  # A standby with such differences is better than none.
+        return with_differences(outputs, differences)
 
     def _settings(self) -> Settings:
         """Return the variables that a new cluster gets with SET PERSIST."""
@@ -369,7 +371,7 @@ def restore(options: RestoreStepOptions) -> RestoreResult:
     if not options.create:  # Otherwise, find-backup has compared the plan before the cluster was created.
         require_approved(run.plan)
     outputs = run.abandon() if options.abandon else run.apply()
-    if outputs.verdict == "incomplete" and not options.accept_missing:
+    if outputs.verdict == "incomplete" and not run.accepts_missing:
         raise Incomplete(
             f"{options.cluster} is restored, but these objects are missing or differ from the source: "
             f"{outputs.missing_objects}. The log has the reason for each. Repair them manually, or set "
