@@ -83,6 +83,9 @@ class Pairing(Generic[T]):
             self._prepared[part.xid] = value
         return self._prepared.pop(part.xid, None) if part.is_second else None
 
+    def is_unpaired_commit(self, part: Part) -> bool:
+        return part.phase == Phase.COMMIT and part.xid not in self._prepared
+
     def take_undecided(self) -> list[T]:
         """Return and forget the values of the parts that are still prepared."""
         values = list(self._prepared.values())

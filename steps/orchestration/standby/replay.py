@@ -7,6 +7,7 @@ from contextlib import ExitStack, closing
 
 from steps.backups.binlogs.archive.documents import Piece
 from steps.backups.binlogs.archive.prefetch import open_pieces
+from steps.backups.binlogs.dumped_parts import DumpedParts
 from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.binlogs.replay.channel import CONNECT_SECONDS, channel_status, check_applier, start_channel
 from steps.backups.binlogs.replay.feed import AHEAD_BYTES, KEEPALIVE_SECONDS, OutputLog
@@ -133,6 +134,7 @@ class _Feed:
         self._number = source.first_missing(position)
         self._sent = position
         self._prepared = set(read_prepared(primary.connection))
+        self._dumped = DumpedParts(source.extent.archive, position, source.keyring)
         self._last_sent: Gtid | None = None
         self._output = OutputLog()
         self._unconfirmed: deque[tuple[GtidSet, int]] = deque()
@@ -175,6 +177,8 @@ class _Feed:
             elif isinstance(item, Transaction):
                 self._check_size(item)
                 part = Part(item.events, reader.checksum_bytes)
+                if part.phase == Phase.COMMIT and part.xid not in self._prepared:
+                    part = Part(iter(self._dumped.in_one_phase(part, reader.checksum_bytes)), reader.checksum_bytes)
                 events = for_standby(item.gtid, part, reader.checksum_bytes, self._accounts, self._prepared)
                 yield from self._output.continue_from(piece.source, reader)
                 yield from map(self._output.rewrite, events)

@@ -11,6 +11,8 @@ from importlib.metadata import version
 from itertools import compress
 
 from steps.backups.binlogs.archive.documents import DamagedArchive
+from steps.backups.binlogs.archive.spans import gtids_of
+from steps.backups.binlogs.dumped_parts import DumpedParts
 from steps.backups.binlogs.impact.baseline import Missing, load_baseline
 from steps.backups.binlogs.impact.catalog import Catalog, Hints, Step
 from steps.backups.binlogs.impact.editor import remaining_rows
@@ -128,9 +130,10 @@ def _lacking(script: Script) -> set[Name]:
 
 def _analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: RestorePlan, needed: GtidSet) -> Script:
     hints = Hints()
+    dumped = DumpedParts(plan.archive, gtids_of(plan.backup), keyring)
     while True:
         known = len(hints)
-        script = _Pass(plan, copy, dump, hints).run(keyring, needed)
+        script = _Pass(plan, copy, dump, hints, dumped).run(keyring, needed)
         if len(hints) == known:
             return script
 
@@ -148,7 +151,7 @@ def _fingerprint(plan: RecoveryPlan, copy: Copy, dump: RestorePlan, hints: Hints
 class _Pass:
     """One pass of the replay analysis over all transactions. The pass is repeated if it discovers new `Hints`."""
 
-    def __init__(self, plan: RecoveryPlan, copy: Copy, dump: RestorePlan, hints: Hints) -> None:
+    def __init__(self, plan: RecoveryPlan, copy: Copy, dump: RestorePlan, hints: Hints, dumped: DumpedParts) -> None:
         self._plan, self._refused, self._script = plan, copy.refused, Script()
         self._script.operator_accounts = dump.settings.operator_accounts
         self._catalog = Catalog(plan.backup.exclude, hints, self._script, plan.only)
@@ -159,6 +162,7 @@ class _Pass:
         self._replaced = ReplacedRows(self._catalog)
         self._stored = StoredColumns(self._catalog)
         self._xa = XaTransactions(hints)
+        self._dumped = dumped
         self._rolled_back = hints.rolled_back
         self._privileges = PrivilegeSettings(dump.users, accounts.user)
         load_baseline(self._catalog, self._statements, dump, invisible_key=copy.invisible_key, missing=copy.missing)
@@ -235,6 +239,9 @@ class _Pass:
     def _transaction(self, transaction: Transaction, start: Position, checksum_bytes: int) -> None:
         gtid = transaction.gtid
         part = Part(transaction.events, checksum_bytes)
+        if self._xa.is_unpaired_commit(part) and not self._plan.backup.physical:
+            events = self._script.replacements[start] = self._dumped.in_one_phase(part, checksum_bytes)
+            part = Part(iter(events), checksum_bytes)
         is_skipped = gtid in self._skipped
         is_effective = is_decisive = False
         if gtid not in self._rolled_back:

@@ -14,14 +14,14 @@ MAX_SHOWN = 20
 MAX_GTID_CHARACTERS = 2000
 """Maximum length of a GTID set to suggest for skip-gtid, because that parameter has a length limit."""
 _UNKNOWN_XID = 1397
-_EARLIER_BACKUP = "It was prepared when the backup began, so restore an earlier backup into a new cluster"
+_PHYSICAL_BACKUP = "It was prepared before the backup, and the archive lacks that part. Restore a physical backup"
 
 
 class TransactionRefused(StepError):
     """The server rejected a transaction, after applying all earlier ones. `number` is the MySQL error number."""
 
     def __init__(self, gtid: str, number: int, detail: str) -> None:
-        cure = _EARLIER_BACKUP if number == _UNKNOWN_XID else "Fix the cause and run the restore again to resume it"
+        cure = _PHYSICAL_BACKUP if number == _UNKNOWN_XID else "Fix the cause and run the restore again to resume it"
         super().__init__(
             f"The server rejected transaction {gtid} (error {number}): {detail.rstrip('.')}. All earlier "
             f"transactions are applied. {cure}. Alternatively, add {gtid} to skip-gtid, which loses the changes of "

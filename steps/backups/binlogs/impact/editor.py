@@ -38,6 +38,7 @@ class _Mapped(NamedTuple):
 
 def edit_transaction(script: Script, start: Position, events: Iterable[Event], checksum_bytes: int) -> Iterator[Event]:
     """Yield the events of the transaction at `start`, edited for the restored copy."""
+    events = script.replacements.get(start, events)
     if script.is_emptied(start):
         gtid_event = next(iter(events))
         yield gtid_event

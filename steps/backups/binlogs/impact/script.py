@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from steps.backups.binlogs.statements.accounts import Account
 from steps.backups.binlogs.statements.definition import Definition
+from steps.clients.mysql.binlog.events import Event
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.core.text import counted
@@ -144,6 +145,7 @@ class Script:
         left_out: Transactions that are not sent, because all their changes are to tables outside the plan's `only`.
         emptied: For each piece, the ascending indexes of the transactions that are sent without any of their events.
             They are arrays, because an application that uses XA can have millions.
+        replacements: Transactions whose events are replaced before they are edited. See `DumpedParts`.
     """
 
     rules: dict[Name, list[tuple[Position, RowRule]]] = field(default_factory=dict)
@@ -160,6 +162,7 @@ class Script:
     setting_uses: list[SettingUse] = field(default_factory=list)
     left_out: GtidSet = field(default_factory=GtidSet)
     emptied: dict[int, array[int]] = field(default_factory=dict)
+    replacements: dict[Position, list[Event]] = field(default_factory=dict)
 
     @property
     def conflicting(self) -> GtidSet:

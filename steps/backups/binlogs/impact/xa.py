@@ -40,6 +40,10 @@ class XaTransactions:
         self._rolled_back: list[Gtid] = []
         self._uncommitted: list[Gtid] = []
 
+    def is_unpaired_commit(self, part: Part) -> bool:
+        """Return whether a part commits a transaction that was prepared before the backup."""
+        return self._pairing.is_unpaired_commit(part)
+
     def must_be_emptied(self, part: Part, analyzed: Analyzed) -> bool:
         """Note a part whose events have been read, and return whether an empty transaction replaces it."""
         prepared = self._pairing.follow(part, analyzed)

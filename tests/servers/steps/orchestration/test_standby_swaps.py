@@ -17,7 +17,7 @@ from tests.help.backups.binlogs import plain_session, sql
 from tests.help.backups.sample_dump import restore
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.server_state import differences, read_state
-from tests.help.mysql.xa import prepare, rolled_back
+from tests.help.mysql.xa import committed, prepare, rolled_back
 from tests.help.waiting import eventually
 
 pytestmark = pytest.mark.both_versions
@@ -120,3 +120,14 @@ def test_rollback_is_applied_only_if_the_standby_has_prepared_the_transaction(so
     source.commit("XA ROLLBACK 'dumped'", "XA ROLLBACK 'applied'", *rolled_back("DELETE FROM app.orders"))
     follow(source, copy)
     assert sql(copy, "TABLE app.orders") == [(1,), (2,), (3,)] and sql(copy, "XA RECOVER") == []
+
+
+@pytest.mark.variation
+def test_commit_brings_the_rows_that_the_standbys_dump_lacks(source, copy):
+    source.commit(*ORDERS)
+    follow(source, copy)
+    in_dump = source.commit(*prepare("DELETE FROM app.orders WHERE id = 2"))
+    sql(copy, f"SET GLOBAL gtid_purged = '+{in_dump}'")
+    source.commit("XA COMMIT 'x'", *committed("DELETE FROM app.orders WHERE id = 1"))
+    follow(source, copy)
+    assert sql(copy, "TABLE app.orders") == [(3,)] and sql(copy, "XA RECOVER") == []

@@ -2,6 +2,7 @@
 
 import pytest
 
+from steps.backups.binlogs.dumped_parts import DumpedParts
 from steps.backups.binlogs.impact import analysis
 from steps.backups.binlogs.impact.analysis import Copy, analyze
 from steps.backups.binlogs.impact.checks import TransactionRefused
@@ -12,7 +13,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.recovery.run import recover
 from steps.clients.mysql.gtid import GtidSet
 from tests.help.backups.binlogs import sql
-from tests.help.backups.recovery import empty, recover_into
+from tests.help.backups.recovery import recover_into
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.xa import committed, prepare, rolled_back
 
@@ -75,16 +76,38 @@ def test_rollback_of_a_transaction_that_the_backup_lacks_is_left_out(books, copy
     assert sql(copy, "TABLE app.books") == [(1, 100, 4)] and sql(copy, "XA RECOVER") == []
 
 
-def test_commit_of_a_transaction_that_the_backup_lacks_needs_an_earlier_backup(books, copy):
+def test_commit_of_a_transaction_that_the_backup_lacks_gets_its_rows(books, copy):
+    for statements in (
+        prepare("INSERT INTO app.books VALUES (2, 0, 0)"),
+        ("XA ROLLBACK 'x'", *prepare("UPDATE app.books SET price = 0 WHERE id = 1")),
+        prepare("INSERT INTO app.books VALUES (3, 30, 3)", xid="'other'"),
+    ):
+        books.commit(*statements)
+        books.catch_up()  # Each part is in another piece.
+    books.back_up()
+    books.commit("XA COMMIT 'x'", "XA COMMIT 'other'", *committed("UPDATE app.books SET stock = stock - 1"))
+    assert recover_into(copy, books).verdict == "complete"
+    assert sql(copy, "TABLE app.books") == [(1, 0, 4), (3, 30, 2)] and sql(copy, "XA RECOVER") == []
+
+
+def test_rows_from_before_the_backup_follow_its_exclusions(books, copy):
+    books.commit("CREATE TABLE app.cache (id INT PRIMARY KEY)")
+    books.commit(*prepare("INSERT INTO app.cache VALUES (1)", "UPDATE app.books SET price = 0"))
+    books.back_up(exclude=("app.cache",))
+    books.commit("XA COMMIT 'x'")
+    books.catch_up()
+    newest, *_ = read_catalog(books.bucket).backups
+    recover(Target(copy.address, ROOT), plan_recovery(books.bucket, [newest], RecoveryTarget(), None))
+    assert sql(copy, "TABLE app.books") == [(1, 0, 5)] and sql(copy, "SHOW TABLES FROM app") == [("books",)]
+
+
+def test_commit_of_a_part_from_before_the_archive_is_not_taken_for_done(books, copy, monkeypatch):
     books.commit(*prepare("UPDATE app.books SET price = 0"))
     books.back_up()
     books.commit("XA COMMIT 'x'")
-    with pytest.raises(TransactionRefused, match="restore an earlier backup"):
+    monkeypatch.setattr(DumpedParts, "_pieces_backwards", lambda _: iter(()))
+    with pytest.raises(TransactionRefused, match="the archive lacks that part"):
         recover_into(copy, books)
-    empty(copy)
-    *_, earlier = read_catalog(books.bucket).backups
-    recover(Target(copy.address, ROOT), plan_recovery(books.bucket, [earlier], RecoveryTarget(), None))
-    assert sql(copy, "TABLE app.books") == [(1, 0, 5)]
 
 
 def test_rows_are_decoded_again_only_until_one_is_kept(books, monkeypatch):
