@@ -45,6 +45,9 @@ class Repair:
 
     Args:
         automatic: For a run that auto-repair has started, a function that returns the reasons to stop.
+
+    Attributes:
+        not_rejoined: The members that the repair has given up on, although it had planned to rejoin them.
     """
 
     def __init__(
@@ -55,6 +58,7 @@ class Repair:
         seconds: float,
         automatic: Callable[[], list[str]] | None,
     ) -> None:
+        self.not_rejoined: list[str] = []
         self._automatic = automatic
         self._surveyor = surveyor
         self._request = request
@@ -239,6 +243,7 @@ class Repair:
             for action in plan.actions
             if action.kind is Kind.REJOIN
         ]
+        self.not_rejoined = [each.pod for each in failed]
         online = sum(survey.servers[pod].state == ONLINE for pod in group)
         headline = (
             f"{survey.cluster} accepted a write {route}. The primary is {plan.source}, and {online} of "

@@ -26,7 +26,7 @@ from steps.cluster.state.events import read_group_events, recorded_events
 from steps.cluster.state.login import Login, find_login
 from steps.core.advice import Advice, offer_only
 from steps.core.declare import StepOption, option_field, parameter, step
-from steps.core.errors import BadParameters, Refused, StepError
+from steps.core.errors import BadParameters, Incomplete, Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.polling import poll
@@ -144,6 +144,7 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
         self.seconds = seconds
         self.primary = ""
         self.summary = ""
+        self.not_rejoined: list[str] = []
 
     @cached_property
     def login(self) -> Login:
@@ -228,7 +229,9 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
     def apply(self, found: _Found) -> None:
         locks.drop_superseded(self.held)
         automatic = self.automatic_refusals if self.automatic else None
-        self.primary, self.summary = Repair(found.surveyor, found.request, self.held, self.seconds, automatic).run()
+        repair = Repair(found.surveyor, found.request, self.held, self.seconds, automatic)
+        self.primary, self.summary = repair.run()
+        self.not_rejoined = repair.not_rejoined
 
     def verify(self, found: _Found) -> None:
         """Do nothing, because `Repair` continues until a write succeeds, and then compares the members."""
@@ -268,7 +271,12 @@ def repair_cluster(options: RepairClusterOptions) -> RepairClusterOutputs:
         required = GtidSet.parse(options.kept_gtids or "")
     except ValueError as error:
         raise BadParameters(f"kept-gtids: {error}. Pass the output of repair-preflight.") from error
-    return RepairCluster(options, required=required, seconds=options.timeout_seconds).run()
+    repair = RepairCluster(options, required=required, seconds=options.timeout_seconds)
+    outputs = repair.run()
+    if repair.not_rejoined:
+        members = join_names(repair.not_rejoined)
+        raise Incomplete(f"{options.cluster} accepts writes, but {members} could not rejoin.", outputs)
+    return outputs
 
 
 def _request(cluster: Cluster, options: RepairOptions) -> Request:

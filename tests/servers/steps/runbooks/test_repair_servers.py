@@ -20,7 +20,7 @@ from steps.cluster.model.operator.names import METADATA
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.repair import plan
 from steps.cluster.state.topology import read_topology
-from steps.core.errors import BadParameters, Refused, TimedOut
+from steps.core.errors import BadParameters, Incomplete, Refused, TimedOut
 from steps.orchestration.diagnosis.diagnose import diagnose_cluster
 from steps.orchestration.diagnosis.follow_up import follow_up
 from steps.orchestration.rollback.step import roll_back_run
@@ -160,7 +160,9 @@ def test_server_that_a_repair_could_not_rejoin_is_offered_a_rebuild(kube, tmp_pa
     with own_group(kube, tmp_path, 2) as (primary, returned):
         sql(returned, "STOP GROUP_REPLICATION", block_size.format(7))
         assert advised() == [("repair-cluster", None)]
-        assert "could not rejoin" in repair().summary
+        with pytest.raises(Incomplete, match="accepts writes, but demo-1 could not rejoin") as failed:
+            repair()
+        assert failed.value.outputs.new_primary == "demo-0"
         assert advised() == [("rebuild-member", "demo-1")]
 
         sql(returned, block_size.format(sql(primary, f"SELECT @@{variable}")[0][0]))
