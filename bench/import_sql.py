@@ -41,8 +41,8 @@ from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.tls import AnyCertificate
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.settings import Settings
-from steps.runbooks.import_sql.load import Request, import_file
-from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
+from steps.sql_import.load import Request, import_file
+from steps.sql_import.stored_file import StoredFile, upload_file
 from tiphys.runs.sql_file import sql_text
 
 file, endpoint, scratch, primary, *others = sys.argv[1:]
@@ -50,7 +50,7 @@ root, more = Credentials("root", input(), AnyCertificate()), []
 keys = {"access_key": "key", "secret_key": "secret-of-tests"}
 bucket = Bucket(Settings(bucket="tests", endpoint=endpoint, region="us-east-1", **keys).client(16), "tests")
 if scratch:
-    from steps.runbooks.import_sql.script.server import ImportDump, Scratch
+    from steps.sql_import.script.server import ImportDump, Scratch
     more = [Scratch(lambda _version: Target(scratch, root), ImportDump(bucket, "bench", "run"))]
 key = upload_file(bucket, sql_text(Path(file), lambda _size: None), None)
 import_file(StoredFile(bucket, key, None), Target(primary, root, others=tuple(others)), Request(), *more)

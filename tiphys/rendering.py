@@ -13,11 +13,11 @@ from typing import Any
 import yaml
 
 from sensors.size import check_size
-from tiphys import rights
 from tiphys.chart import files as chart
-from tiphys.documentation import RUNBOOK_PAGES, SETTINGS_PAGE, reference_pages, settings_page
 from tiphys.install import kustomize, pack
 from tiphys.monitoring import alerts, dashboard, page
+from tiphys.reference import rights
+from tiphys.reference.pages import RUNBOOK_PAGES, SETTINGS_PAGE, reference_pages, settings_page
 from tiphys.yaml_text import as_yaml
 
 PACKAGES = ("workflows", "eventsources", "sensors")

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.runbooks.import_sql.script.server import import_remove
-from steps.runbooks.import_sql.step import import_sql
+from steps.runbooks.import_sql.step import import_remove, import_sql
 from workflows.building.containers import call, container
 from workflows.building.overrides import AFTER_FAILURE
 from workflows.building.pack import runbook, workflow_parameters

@@ -18,9 +18,9 @@ import pytest
 from click.testing import CliRunner
 
 from tests.help.tiphys.install import IMAGE
-from tiphys import rights
 from tiphys.cli import cli
 from tiphys.install import pack
+from tiphys.reference import rights
 
 Object = dict[str, Any]
 KUBECONFIG = "TIPHYS_E2E_KUBECONFIG"

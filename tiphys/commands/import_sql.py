@@ -52,7 +52,7 @@ def import_command(
 ) -> None:
     """Load the SQL file FILE into a cluster. It may be compressed with gzip, zstd or zip."""
     from steps.core.parameters import as_text
-    from steps.runbooks.import_sql.stored_file import upload_file
+    from steps.sql_import.stored_file import upload_file
     from tiphys.clients.keyring import keyring_for_upload
     from tiphys.clients.s3 import bucket_of
     from tiphys.runs.sql_file import sql_text

@@ -7,9 +7,9 @@ import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from steps.runbooks.import_sql.reading.decoding import decoded
-from steps.runbooks.import_sql.reading.model import MIB, BadFile
-from steps.runbooks.import_sql.reading.splitting import split
+from steps.sql_import.reading.decoding import decoded
+from steps.sql_import.reading.model import MIB, BadFile
+from steps.sql_import.reading.splitting import split
 from tiphys.errors import ToolError
 
 _SOURCE = re.compile(rb"\s*(?:source\s|\\\.)\s*(.+?)[\s;]*", re.IGNORECASE)

@@ -356,7 +356,7 @@ class UserQuery:
 
     Attributes:
         sql: A single statement.
-        expect: See :mod:`steps.runbooks.verify_backup.expectations`.
+        expect: See :mod:`steps.orchestration.verification.expectations`.
         written: The value of `expect` as written, if YAML's type conversion changed it. The query passes if its result
             matches either `expect` or `written`.
     """

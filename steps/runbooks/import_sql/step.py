@@ -21,8 +21,9 @@ from steps.backups.restoring.primary import find_primary, wait_for_load
 from steps.clients.mysql.connection import Connection
 from steps.clients.mysql.name_pattern import NameList
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.model import client
 from steps.cluster.model import options as shared
-from steps.cluster.model.options import resubmit
+from steps.cluster.model.options import RunOptions, resubmit
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.declared import read_declarations
 from steps.cluster.state.restores.scope import read_existing_objects
@@ -36,10 +37,10 @@ from steps.core.parameters import Text
 from steps.core.termination import fail_on_sigterm
 from steps.core.text import counted, join_names
 from steps.orchestration.frame.change import Change, Plan
-from steps.runbooks.import_sql.load import Request, Result, check_existing, import_file
 from steps.runbooks.import_sql.runbook import RUNBOOK
-from steps.runbooks.import_sql.script.server import scratch_on_demand
-from steps.runbooks.import_sql.stored_file import StoredFile
+from steps.sql_import.load import Request, Result, check_existing, import_file
+from steps.sql_import.script.server import remove_recorded, scratch_on_demand
+from steps.sql_import.stored_file import StoredFile
 
 KEY = Text("a key in the bucket", "A-Za-z0-9_./+=@:, ()-", 900, first="A-Za-z0-9_", example="imports/shop.sql.gz")
 SCHEMA = NameList("a schema name", "A-Za-z0-9_$-", 64, form="names")
@@ -225,3 +226,9 @@ def summary(result: Result) -> list[str]:
         if len(texts) > MAX_NOTES:
             lines.append(f"{title}: {len(texts) - MAX_NOTES} more, which the log lists")
     return lines
+
+
+@step("import-remove")
+def import_remove(options: RunOptions) -> None:
+    """Remove this run's scratch cluster and temporary dump."""
+    remove_recorded(client.connect(options.namespace), options.workflow)

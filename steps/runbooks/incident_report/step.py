@@ -31,12 +31,12 @@ from steps.core.parameters import NAMESPACE_NAME, Text
 from steps.core.parameters.spelling import duration_seconds
 from steps.core.text import sentence
 from steps.orchestration.diagnosis.diagnose import Diagnosis
-from steps.runbooks.incident_report import present, report
-from steps.runbooks.incident_report.cause import Cause, diagnose
-from steps.runbooks.incident_report.collect import OPERATOR, Collector
-from steps.runbooks.incident_report.evidence import Evidence
-from steps.runbooks.incident_report.redact import Redactor, inline_secrets
-from steps.runbooks.incident_report.signs import Kind
+from steps.orchestration.incident_analysis import present, report
+from steps.orchestration.incident_analysis.cause import Cause, diagnose
+from steps.orchestration.incident_analysis.collect import OPERATOR, Collector
+from steps.orchestration.incident_analysis.evidence import Evidence
+from steps.orchestration.incident_analysis.redact import Redactor, inline_secrets
+from steps.orchestration.incident_analysis.signs import Kind
 
 HTML, JSON, ARCHIVE = "report.html", "report.json", "report.tar.gz"
 PERIOD = Text("a duration such as 30m or 12h", "0-9smhd", 12, first="1-9", last="smhd", form="duration")

@@ -36,7 +36,7 @@ from steps.core.outputs import outputs_folder, report_unchanged
 from steps.core.parameters import Text
 from steps.core.report.reading import read_report
 from steps.core.termination import stop_on_sigterm
-from steps.runbooks.undo_transaction.request import (
+from steps.undo.request import (
     BATCH_ROWS,
     CONFLICTS_FILE,
     MAX_BATCH_ROWS,
@@ -46,7 +46,7 @@ from steps.runbooks.undo_transaction.request import (
     LiveCluster,
     Request,
 )
-from steps.runbooks.undo_transaction.result import Result, Verdict
+from steps.undo.result import Result, Verdict
 
 NAME = "undo-transaction"
 GTIDS = Text("a GTID set", "A-Za-z0-9_:,-", 100_000, form="gtids")
@@ -214,8 +214,8 @@ def _undo(kube: Kube, resource: Cluster, request: Request) -> Result:
     from steps.backups.binlogs.archive.layout import archives_of
     from steps.backups.encryption import Keyring
     from steps.clients.s3.bucket import Bucket
-    from steps.runbooks.undo_transaction.run import undo
-    from steps.runbooks.undo_transaction.scratch import scratch_on_demand
+    from steps.undo.run import undo
+    from steps.undo.scratch import scratch_on_demand
 
     name, credentials = resource.name, root_credentials(kube, resource)
 
@@ -267,7 +267,7 @@ def _next_steps(result: Result, options: UndoOptions) -> Iterator[Advice]:
 
 def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
     """Write the reports and return the outputs. Raise an error instead if the undo was refused or is incomplete."""
-    from steps.runbooks.undo_transaction.report import write_reports
+    from steps.undo.report import write_reports
 
     html, data = write_reports(result, namespace, outputs_folder())
     (conflicts := outputs_folder() / CONFLICTS_FILE).touch()

@@ -28,11 +28,11 @@ from steps.core.declare import artifact, step
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.text import join_names
-from steps.runbooks.verify_backup.content import compare_names, compare_tables
+from steps.orchestration.verification.content import compare_names, compare_tables
+from steps.orchestration.verification.queries import run_queries
+from steps.orchestration.verification.server_failure import TableCrash, watching_server
 from steps.runbooks.verify_backup.handover import load_request, namespace_option, request_file, save_record
 from steps.runbooks.verify_backup.physical import CRASHED, check_clone
-from steps.runbooks.verify_backup.queries import run_queries
-from steps.runbooks.verify_backup.server_failure import TableCrash, watching_server
 from steps.runbooks.verify_backup.step import moment_of
 
 QUERY_RESULTS = "report-queries.json"

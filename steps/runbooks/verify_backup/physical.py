@@ -16,8 +16,8 @@ from steps.core.errors import Temporary
 from steps.core.log import log, progress
 from steps.core.polling import poll
 from steps.core.threads import share_work
-from steps.runbooks.verify_backup.content import READ_TIMEOUT_SECONDS
-from steps.runbooks.verify_backup.queries import run_queries
+from steps.orchestration.verification.content import READ_TIMEOUT_SECONDS
+from steps.orchestration.verification.queries import run_queries
 from steps.runbooks.verify_backup.step import moment_of
 
 NOTE = (

@@ -34,10 +34,10 @@ from steps.cluster.state.topology import server_addresses
 from steps.core.declare import artifact, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-from steps.runbooks.verify_backup.compare import CompareOptions, LiveCluster, SourceComparison, wait_for_archive
-from steps.runbooks.verify_backup.comparison_report import replay_problems
+from steps.orchestration.verification.compare import CompareOptions, LiveCluster, SourceComparison, wait_for_archive
+from steps.orchestration.verification.comparison_report import replay_problems
+from steps.orchestration.verification.server_failure import server_failure, watching_server
 from steps.runbooks.verify_backup.handover import load_request, namespace_option, request_file, save_record
-from steps.runbooks.verify_backup.server_failure import server_failure, watching_server
 
 
 @dataclass(frozen=True)

@@ -40,9 +40,9 @@ from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.core.report.reading import read_report
 from steps.core.report.verdict import ERRORS, Outcome
 from steps.core.submission import submit
-from steps.runbooks.verify_backup import page
+from steps.orchestration.verification import page
+from steps.orchestration.verification.verdict import Result, judge
 from steps.runbooks.verify_backup.step import RPO_HELP
-from steps.runbooks.verify_backup.verdict import Result, judge
 
 HTML, JSON, XML = "report.html", "report.json", "report.xml"
 RECORDS = (ORDER, OBJECTS, SCRATCH, RESTORATION, CHECKS, REPLAY)

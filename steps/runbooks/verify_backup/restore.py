@@ -21,8 +21,8 @@ from steps.cluster.state.restores.state import read_restores
 from steps.core.declare import artifact, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, VerdictInvalid
 from steps.core.log import log
+from steps.orchestration.verification.server_failure import watching_server
 from steps.runbooks.verify_backup.handover import load_request, namespace_option, request_file, save_record
-from steps.runbooks.verify_backup.server_failure import watching_server
 
 
 @dataclass(frozen=True)

@@ -38,8 +38,8 @@ from steps.core.errors import BadParameters
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.timestamps import require_time
-from steps.runbooks.verify_backup import queries as verify_queries
-from steps.runbooks.verify_backup.expectations import DURATION, parse_duration
+from steps.orchestration.verification import queries as verify_queries
+from steps.orchestration.verification.expectations import DURATION, parse_duration
 from steps.runbooks.verify_backup.handover import save_record
 
 RPO_HELP = (

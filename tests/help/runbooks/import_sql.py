@@ -8,9 +8,9 @@ from contextlib import contextmanager
 from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import typed
 from steps.clients.mysql.connection import query, session
-from steps.runbooks.import_sql.load import Request, import_file
-from steps.runbooks.import_sql.script.server import ImportDump, Scratch
-from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
+from steps.sql_import.load import Request, import_file
+from steps.sql_import.script.server import ImportDump, Scratch
+from steps.sql_import.stored_file import StoredFile, upload_file
 from tests.help.mysql.group import ROOT, as_new
 from tiphys.local.mysql import packages
 

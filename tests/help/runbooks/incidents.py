@@ -12,7 +12,7 @@ from typing import Any
 
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.topology import Member, View
-from steps.runbooks.incident_report.evidence import Evidence, MemberState, container_runs
+from steps.orchestration.incident_analysis.evidence import Evidence, MemberState, container_runs
 from tests.help import PROJECT
 
 PODS = ("demo-0", "demo-1", "demo-2")

@@ -21,8 +21,8 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import Temporary
 from steps.core.timestamps import require_time
-from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, UPDATED_FILE, LiveCluster, Request, Scratch
-from steps.runbooks.undo_transaction.run import undo
+from steps.undo.request import CONFLICTS_FILE, UPDATED_FILE, LiveCluster, Request, Scratch
+from steps.undo.run import undo
 from tests.help import PROJECT
 from tests.help.backups.binlogs import sql
 from tests.help.backups.recovery import empty

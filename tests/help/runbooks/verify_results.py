@@ -16,7 +16,7 @@ from steps.backups.scratch.records import (
     UserQuery,
     VerificationRequest,
 )
-from steps.runbooks.verify_backup.verdict import Result, judge
+from steps.orchestration.verification.verdict import Result, judge
 
 ORDER = VerificationRequest(
     run="verify-1",

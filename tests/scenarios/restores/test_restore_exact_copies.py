@@ -10,8 +10,8 @@ from steps.backups.encryption import SECRET
 from steps.backups.restoring.primary import find_primary
 from steps.clients.mysql.connection import query
 from steps.clients.s3.bucket import Bucket
-from steps.runbooks.import_sql.load import Request, import_file
-from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
+from steps.sql_import.load import Request, import_file
+from steps.sql_import.stored_file import StoredFile, upload_file
 from tests.help.backups.keys import retire_key
 from tests.help.mysql.login import login_as
 from tests.help.mysql.login_loop import accepts

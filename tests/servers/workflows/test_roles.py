@@ -66,7 +66,7 @@ ACCOUNTS_BY_MODULE = {
     "backups/restoring/primary.py": [RUNBOOKS, VERIFICATIONS, REAP],
     # With other accounts, a load does not defer the indexes of large tables.
     "backups/loading/sort_space.py": [RUNBOOKS, VERIFICATIONS],
-    "runbooks/import_sql/script/beside.py": [RUNBOOKS],
+    "sql_import/script/beside.py": [RUNBOOKS],
     "orchestration/schedules/status.py": [RUNBOOKS],
     "cluster/state/application_login.py": [STANDBYS, RUNBOOKS],
     "runbooks/restore/next_steps.py": [RUNBOOKS],
@@ -106,7 +106,7 @@ ACCOUNTS_BY_MODULE = {
     "runbooks/recover_table/interruptions.py": [VERIFICATIONS, REAP],
     "cluster/operations/switching/routers.py": [RUNBOOKS, DRAINS],
     "backups/scratch/load.py": [VERIFICATIONS],
-    "runbooks/verify_backup/server_failure.py": [VERIFICATIONS],
+    "orchestration/verification/server_failure.py": [VERIFICATIONS],
     "backups/recovery/source_cluster.py": [RUNBOOKS, VERIFICATIONS],
     "backups/restoring/stranded_servers.py": [STANDBYS, RUNBOOKS, VERIFICATIONS, REAP],
     "cluster/operations/creation/cloned_servers.py": [RUNBOOKS, REBUILDS, "tiphys-clones"],

@@ -15,8 +15,8 @@ import yaml
 from tests.help import PROJECT
 from tests.help.workflows.rendered_templates import built
 from tiphys.cli import cli
-from tiphys.documentation import runbook_page, runbooks_page, settings_page
 from tiphys.install import upstream
+from tiphys.reference.pages import runbook_page, runbooks_page, settings_page
 
 FOLDERS = (
     "bench",
@@ -109,7 +109,7 @@ def source() -> str:
     """The text of the code and the manifests, without the reference of settings."""
     folders = {"eventsources", "manifests", "sensors", "steps", "tiphys", "workflows"}
     paths = [path for path in FILES if path.relative_to(PROJECT).parts[0] in folders]
-    return "\n".join(path.read_text() for path in paths if path.name != "settings_reference.yaml")
+    return "\n".join(path.read_text() for path in paths if not path.match("reference/settings.yaml"))
 
 
 def documented_keys() -> set[str]:

@@ -6,8 +6,8 @@ from typing import Any
 
 from tests.help import PROJECT
 from tests.help.workflows.roles import may
-from tiphys import rights
 from tiphys.install import kustomize
+from tiphys.reference import rights
 
 BASE = PROJECT / "manifests" / "base"
 

@@ -24,9 +24,9 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.state.topology import majority_topology, read_views
 from steps.core.errors import Temporary
 from steps.core.rate_limit import RateLimiter
+from steps.orchestration.verification import source as verify_source
 from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.backup.operator.job import protect_members
-from steps.runbooks.verify_backup import source as verify_source
 from tests.help.backups.physical import KEY, at_stage
 from tests.help.backups.recovery import empty
 from tests.help.backups.server import unique_cluster

@@ -18,8 +18,8 @@ from steps.backups.loading import json_documents, rows
 from steps.backups.loading.chunk_stream import DamagedChunk
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
+from steps.orchestration.verification.content import compare_tables
 from steps.runbooks.backup.job import BackupJob, back_up
-from steps.runbooks.verify_backup.content import compare_tables
 from tests.help.backups.binlogs import sql
 from tests.help.backups.keys import new_key
 from tests.help.backups.server import alone, unique_cluster

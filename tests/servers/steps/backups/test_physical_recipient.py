@@ -18,7 +18,8 @@ from steps.backups.physical.unpack import unpack
 from steps.backups.scratch import records as record
 from steps.clients.mysql.connection import session
 from steps.core.errors import Refused, StepError, VerdictInvalid
-from steps.runbooks.verify_backup import physical, server_failure
+from steps.orchestration.verification import server_failure
+from steps.runbooks.verify_backup import physical
 from tests.help.backups.physical import (
     CLONING,
     COPY,

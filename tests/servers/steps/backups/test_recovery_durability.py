@@ -16,7 +16,7 @@ from steps.clients.mysql.connection import query
 from steps.cluster.state.restores.recovery import read_recovery, remove_channel
 from steps.cluster.state.restores.state import SCHEMA
 from steps.core.errors import Refused, StepError, Temporary
-from steps.runbooks.verify_backup.server_failure import Failure, server_failure
+from steps.orchestration.verification.server_failure import Failure, server_failure
 from tests.help.backups.binlogs import Archived, plain_session, purge, sql
 from tests.help.backups.recovery import reset
 from tests.help.backups.server import test_address

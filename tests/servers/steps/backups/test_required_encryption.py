@@ -17,8 +17,8 @@ from steps.backups.key_record import require_key_if_used
 from steps.backups.pruning.candidates import candidates_of
 from steps.backups.recovery.plain_data import plain_data_warnings
 from steps.core.errors import BadParameters, Refused
-from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
 from steps.runbooks.recover_table.transfer import TemporaryDump
+from steps.sql_import.stored_file import StoredFile, upload_file
 from tests.help.backups.keys import new_key
 from tests.help.s3.pieces import GeneratedArchive
 from tests.help.server_fixtures import cleared_bucket as cleared_bucket  # Imported as a pytest fixture.

@@ -30,11 +30,11 @@ from steps.core import declare, own_pod
 from steps.core.errors import Refused, Temporary
 from steps.core.threads import start_daemon
 from steps.migration.source import SourceServer
-from steps.runbooks.import_sql import load as import_load
-from steps.runbooks.import_sql.stored_file import StoredFile
 from steps.runbooks.reap.step import reap
 from steps.runbooks.restore.step import restore
-from steps.runbooks.undo_transaction import server as undo
+from steps.sql_import import load as import_load
+from steps.sql_import.stored_file import StoredFile
+from steps.undo import server as undo
 from tests.help import PROJECT
 from tests.help.backups.binlogs import sql
 from tests.help.backups.physical import s3_environment

@@ -19,9 +19,9 @@ from steps.clients.s3.settings import Settings
 from steps.cluster.health.accounts import check_accounts
 from steps.cluster.operations.mysqlbackup import new_mysqlbackup
 from steps.cluster.state.operator.accounts import create_admin_statements, names_in_secrets, revoke_foreign_access
+from steps.orchestration.verification.compare import CompareOptions
+from steps.orchestration.verification.content import compare_names
 from steps.runbooks.backup.operator import backup as operator_backup
-from steps.runbooks.verify_backup.compare import CompareOptions
-from steps.runbooks.verify_backup.content import compare_names
 from steps.runbooks.verify_backup.replay import check_archive
 from tests.help.backups.binlogs import sql
 from tests.help.backups.server import alone

@@ -4,9 +4,9 @@ import pytest
 
 from steps.backups.swap import replace as swap
 from steps.core.errors import Refused, StepError
-from steps.runbooks.import_sql.script.needs import Needs
-from steps.runbooks.import_sql.script.session import ScriptSession
 from steps.runbooks.import_sql.step import summary
+from steps.sql_import.script.needs import Needs
+from steps.sql_import.script.session import ScriptSession
 from tests.help.backups.binlogs import sql
 from tests.help.killing import Killed
 from tests.help.mysql.group import as_new

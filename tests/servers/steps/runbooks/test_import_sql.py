@@ -15,11 +15,11 @@ from steps.backups.swap.rename import Swap
 from steps.clients.mysql.connection import query, session
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused, StepError, Temporary
-from steps.runbooks.import_sql import load, rows, staging, statements
-from steps.runbooks.import_sql.reading import programs
-from steps.runbooks.import_sql.reading.decoding import decoded
-from steps.runbooks.import_sql.stored_file import StoredFile, upload_file
 from steps.runbooks.restore.abandon import abandon_restores
+from steps.sql_import import load, rows, staging, statements
+from steps.sql_import.reading import programs
+from steps.sql_import.reading.decoding import decoded
+from steps.sql_import.stored_file import StoredFile, upload_file
 from tests.help.local.platform import own_subnet
 from tests.help.mysql.group import ROOT, mysql_group
 from tests.help.runbooks.import_sql import DUMP_OPTIONS, SHOP, contents, import_text, run_client

@@ -17,8 +17,8 @@ from click.testing import CliRunner
 
 from steps.cluster.model.client import Kube, connect
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
-from steps.runbooks.incident_report import collect
-from steps.runbooks.incident_report.collect import Collector
+from steps.orchestration.incident_analysis import collect
+from steps.orchestration.incident_analysis.collect import Collector
 from steps.runbooks.incident_report.step import incident_report
 from tests.help import PROJECT
 from tests.help.local.apiserver import ApiServer, pod

@@ -11,9 +11,9 @@ from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, 
 from steps.core.errors import Refused
 from steps.runbooks.deploy_cluster import step as deploy_step
 from steps.runbooks.import_sql import step as import_step
-from steps.runbooks.import_sql.stored_file import upload_file
 from steps.runbooks.load_sample_data import load as sample_load
 from steps.runbooks.load_sample_data import step as sample_step
+from steps.sql_import.stored_file import upload_file
 from tests.help.backups.server import alone
 from tests.help.cluster.group_cluster import make_pod
 from tests.help.killing import Killed

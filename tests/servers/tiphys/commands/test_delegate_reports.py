@@ -12,9 +12,9 @@ from steps.backups.scratch.dump import RunDump
 from steps.clients.s3.retry import is_denied
 from steps.core.errors import StepError
 from steps.runbooks.game_day import state
-from steps.runbooks.import_sql.script import server
 from steps.runbooks.migrate_in import copy
 from steps.runbooks.recover_table import transfer
+from steps.sql_import.script import server
 from tests.help import PROJECT
 from tests.help.programs.needed_programs import require
 from tests.help.s3.faults import bucket_of

@@ -30,10 +30,10 @@ from steps.cluster.model.spec.copy import copy_of
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.model.spec.source import SourceSpec
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, VerdictInvalid
+from steps.orchestration.verification.verdict import judge
 from steps.runbooks.recover_table.request import Request
 from steps.runbooks.restore import clone_backup as step
 from steps.runbooks.verify_backup.restore import verify_restore
-from steps.runbooks.verify_backup.verdict import judge
 from tiphys.runs.backups import page
 
 OLD, NEW = "aaaaaaaa-0000-0000-0000-000000000001", "bbbbbbbb-0000-0000-0000-000000000002"

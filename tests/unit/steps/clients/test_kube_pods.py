@@ -107,7 +107,7 @@ def test_steps_connect_only_to_addresses_from_address_of() -> None:
     readers = {str(file.relative_to(steps)) for file in steps.rglob("*.py") if b"podIP" in file.read_bytes()}
     only_comparing = {
         "backups/physical/seeding/access.py",
-        "runbooks/incident_report/error_log.py",
+        "orchestration/incident_analysis/error_log.py",
         "runbooks/upgrade_cluster/roll.py",
     }
     assert readers - only_comparing == {"clients/kube/pods.py"}

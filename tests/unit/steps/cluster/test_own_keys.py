@@ -108,7 +108,7 @@ def test_correction_of_a_mistake_keeps_its_careful_reading():
 
 
 def test_state_that_tiphys_records_on_a_cluster_is_no_mistake():
-    sections = yaml.safe_load((PROJECT / "tiphys/settings_reference.yaml").read_text())
+    sections = yaml.safe_load((PROJECT / "tiphys/reference/settings.yaml").read_text())
     (keys,) = (each["keys"] for each in sections if each["heading"].endswith("On MySQL clusters and nodes"))
     elsewhere = ("a Secret", "NetworkPolicy", "a node")
     own = [key.replace("ORDINAL", "3") for key, text in keys.items() if not any(each in text for each in elsewhere)]

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from steps.runbooks.incident_report import attribution as own_runs
-from steps.runbooks.incident_report import wording
-from steps.runbooks.incident_report.cause import diagnose
-from steps.runbooks.incident_report.evidence import ContainerRun, Evidence
+from steps.orchestration.incident_analysis import attribution as own_runs
+from steps.orchestration.incident_analysis import wording
+from steps.orchestration.incident_analysis.cause import diagnose
+from steps.orchestration.incident_analysis.evidence import ContainerRun, Evidence
 from tests.help.runbooks.incidents import PODS, event, members, oracle, real
 
 SURVIVORS = ("demo-0", "demo-2")

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from steps.cluster.model.operator.log import own_lines
-from steps.runbooks.incident_report import report, timeline
-from steps.runbooks.incident_report.cause import diagnose
-from steps.runbooks.incident_report.evidence import Evidence, Gap
-from steps.runbooks.incident_report.redact import Redactor, inline_secrets, secret_values
+from steps.orchestration.incident_analysis import report, timeline
+from steps.orchestration.incident_analysis.cause import diagnose
+from steps.orchestration.incident_analysis.evidence import Evidence, Gap
+from steps.orchestration.incident_analysis.redact import Redactor, inline_secrets, secret_values
 from tests.help.runbooks.incidents import GROUP, PODS, real
 
 

@@ -10,9 +10,9 @@ import pytest
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.state.facts.outage import Outage, explain_outage
 from steps.cluster.state.topology import LoginDenied, Member, View, majority_topology
-from steps.runbooks.incident_report import wording
-from steps.runbooks.incident_report.cause import diagnose
-from steps.runbooks.incident_report.evidence import ContainerRun, Evidence, MemberState
+from steps.orchestration.incident_analysis import wording
+from steps.orchestration.incident_analysis.cause import diagnose
+from steps.orchestration.incident_analysis.evidence import ContainerRun, Evidence, MemberState
 from steps.runbooks.rebuild_member import plan
 
 NOW = datetime(2026, 12, 26, 20, 20, tzinfo=UTC)

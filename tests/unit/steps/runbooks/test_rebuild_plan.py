@@ -24,8 +24,8 @@ from steps.runbooks.rebuild_member.plan import (
 )
 from steps.runbooks.rebuild_member.result import stale_rows
 from tests.help.local.statefulsets import CLAIMS, names, stateful
-from tiphys.documentation import runbook_page
 from tiphys.local.controllers import statefulset
+from tiphys.reference.pages import runbook_page
 from workflows import rebuild_member
 
 SOURCE = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa"

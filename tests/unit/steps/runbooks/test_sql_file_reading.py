@@ -10,12 +10,12 @@ import zstandard
 from steps.clients.mysql.tokens import Name
 from steps.cluster.model.application_account import import_definer
 from steps.core.errors import Refused
-from steps.runbooks.import_sql.reading import rows, splitting
-from steps.runbooks.import_sql.reading.actions import actions
-from steps.runbooks.import_sql.reading.decoding import decoded
-from steps.runbooks.import_sql.reading.model import MIB, BadFile, Create, Drop, Rows
-from steps.runbooks.import_sql.reading.splitting import split
-from steps.runbooks.import_sql.reading.survey import survey
+from steps.sql_import.reading import rows, splitting
+from steps.sql_import.reading.actions import actions
+from steps.sql_import.reading.decoding import decoded
+from steps.sql_import.reading.model import MIB, BadFile, Create, Drop, Rows
+from steps.sql_import.reading.splitting import split
+from steps.sql_import.reading.survey import survey
 
 TEXT = "INSERT INTO t VALUES (1,'Grüße 🐬');\n" * 40
 TABLE = b"CREATE TABLE t (id int PRIMARY KEY, v blob);\n"

@@ -19,8 +19,8 @@ from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Incomplete, Refused, Temporary
 from steps.core.outputs import UNCHANGED
 from steps.runbooks.undo_transaction import step
-from steps.runbooks.undo_transaction.run import undo
-from steps.runbooks.undo_transaction.server import Server
+from steps.undo.run import undo
+from steps.undo.server import Server
 from tests.help.backups.binlogs import Archived, purge, sql
 from tests.help.backups.recovery import recover_into
 from tests.help.mysql.group import ROOT, THREE, mysql_group

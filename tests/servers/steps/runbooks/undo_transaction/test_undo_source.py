@@ -10,8 +10,8 @@ from steps.backups.binlogs.archive.layout import Archive
 from steps.backups.binlogs.commits import read_commits
 from steps.cluster.state.join_guard import STATEMENT
 from steps.core.errors import Temporary
-from steps.runbooks.undo_transaction.scan import Scan
-from steps.runbooks.undo_transaction.source import Log
+from steps.undo.scan import Scan
+from steps.undo.source import Log
 from tests.help.backups.binlogs import purge, sql
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.scanning import same_without_scanner

@@ -15,8 +15,8 @@ from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.state.work_tables import remove_leftovers
 from steps.core.errors import Temporary
-from steps.runbooks.undo_transaction.report import write_reports
-from steps.runbooks.undo_transaction.server import Server
+from steps.undo.report import write_reports
+from steps.undo.server import Server
 from tests.help.backups.binlogs import purge, sql
 from tests.help.mysql.features import require_feature
 from tests.help.mysql.group import GROUP, ROOT

@@ -39,11 +39,12 @@ from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.state.topology import majority_topology, read_views
 from steps.core.errors import BadParameters, StepError, VerdictInvalid
+from steps.orchestration.verification import server_failure
+from steps.orchestration.verification.queries import run_queries
 from steps.runbooks.backup.job import BackupJob, back_up
-from steps.runbooks.verify_backup import checks, server_failure
+from steps.runbooks.verify_backup import checks
 from steps.runbooks.verify_backup.checks import check_data
 from steps.runbooks.verify_backup.objects import check_objects
-from steps.runbooks.verify_backup.queries import run_queries
 from steps.runbooks.verify_backup.report import late_report, read_result
 from steps.runbooks.verify_backup.step import moment_of, read_manifest, with_manifest
 from tests.help.backups.server import alone

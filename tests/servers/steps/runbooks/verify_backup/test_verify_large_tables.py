@@ -13,7 +13,8 @@ from steps.backups.dump_format.source import S3Source, read_all
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import kill_session, query, session
 from steps.core.errors import Temporary
-from steps.runbooks.verify_backup import content, physical
+from steps.orchestration.verification import content
+from steps.runbooks.verify_backup import physical
 from tests.help.mysql.group import MEMBER, ROOT
 from tests.help.waiting import eventually
 

@@ -7,8 +7,8 @@ import pytest
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.loading.rows import Target
 from steps.core.errors import StepError
+from steps.orchestration.verification.server_failure import Failure, server_failure
 from steps.runbooks.verify_backup import replay
-from steps.runbooks.verify_backup.server_failure import Failure, server_failure
 from tests.help.backups.binlogs import Archived, purge, sql
 from tests.help.mysql.group import ROOT, as_new
 

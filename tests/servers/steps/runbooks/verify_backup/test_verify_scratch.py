@@ -21,9 +21,9 @@ from steps.cluster.model.operator.data_volumes import size_in_spec, size_request
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Refused, Temporary, TimedOut, VerdictInvalid
 from steps.core.parameters import CLUSTER_NAME
+from steps.orchestration.verification.server_failure import watching_server
 from steps.runbooks.reap import step as reaping
 from steps.runbooks.reap.step import reap
-from steps.runbooks.verify_backup.server_failure import watching_server
 from tests.help.backups.scratch import NAMESPACE, claim, order, workflow
 from tests.help.drills.journal import make_book
 from tests.help.local.apiserver import ApiServer

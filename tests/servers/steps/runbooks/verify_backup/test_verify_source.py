@@ -18,8 +18,8 @@ from steps.backups.scratch.recovery import ScratchRecovery
 from steps.clients.mysql.connection import query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.core.rate_limit import RateLimiter
-from steps.runbooks.verify_backup import compare, source
-from steps.runbooks.verify_backup.compare import CompareOptions
+from steps.orchestration.verification import compare, source
+from steps.orchestration.verification.compare import CompareOptions
 from steps.runbooks.verify_backup.replay import check_archive
 from tests.help.backups.binlogs import Archived, sql
 from tests.help.backups.recovery import borrowed

@@ -16,7 +16,7 @@ from steps.backups.dump_format.source import S3Source
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
-from steps.runbooks.verify_backup.compare import CompareOptions
+from steps.orchestration.verification.compare import CompareOptions
 from steps.runbooks.verify_backup.replay import check_archive
 from tests.help.backups.binlogs import Archived, sql
 from tests.help.backups.server import lone_server, test_address

@@ -5,9 +5,9 @@ from contextlib import closing
 
 import pytest
 
-from steps.runbooks.undo_transaction.checks import Checks
-from steps.runbooks.undo_transaction.ordering import order
-from steps.runbooks.undo_transaction.store import Store
+from steps.undo.checks import Checks
+from steps.undo.ordering import order
+from steps.undo.store import Store
 
 
 def ordered(folder, count, edges, conflicts=()):

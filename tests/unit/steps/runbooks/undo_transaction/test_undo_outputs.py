@@ -6,8 +6,8 @@ import click
 import pytest
 
 from steps.clients.mysql.gtid import Gtid, GtidSet
-from steps.runbooks.undo_transaction.result import Result, Verdict
 from steps.runbooks.undo_transaction.step import GTIDS, UndoOptions, _conclude, _next_steps
+from steps.undo.result import Result, Verdict
 
 GROUP = "3e11fa47-71ca-11e1-9e33-c80aa9429562"
 

@@ -8,7 +8,7 @@ import pytest
 from steps.backups.loading.chunk_stream import DamagedChunk
 from steps.backups.physical.seeding.recipient import CloneFailed
 from steps.core.errors import Incomplete, StepError, Temporary
-from steps.runbooks.verify_backup.server_failure import Failure, TableCrash, server_failure
+from steps.orchestration.verification.server_failure import Failure, TableCrash, server_failure
 
 
 def caused_by(number):

@@ -15,7 +15,7 @@ from steps.backups.scratch.records import Comparison, Difference, ReplayResult, 
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import BadParameters
 from steps.orchestration.schedules.start import annotated_parameters
-from steps.runbooks.verify_backup import page
+from steps.orchestration.verification import page
 from steps.runbooks.verify_backup.report import publish
 from steps.runbooks.verify_backup.step import check_comparison
 from tests.help.runbooks.verify_results import ORDER, judged

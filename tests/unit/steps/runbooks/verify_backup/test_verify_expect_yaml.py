@@ -10,8 +10,8 @@ import pytest
 
 from steps.backups.scratch.records import UserQuery, dump_record, parse_record
 from steps.core.errors import BadParameters
-from steps.runbooks.verify_backup.expectations import mismatch
-from steps.runbooks.verify_backup.queries import parse_queries
+from steps.orchestration.verification.expectations import mismatch
+from steps.orchestration.verification.queries import parse_queries
 
 SNAPSHOT = datetime(2026, 11, 21, 3, 0, tzinfo=UTC)
 

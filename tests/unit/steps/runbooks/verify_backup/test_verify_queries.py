@@ -10,8 +10,8 @@ import pytest
 
 from steps.backups.scratch.records import UserQuery
 from steps.core.errors import BadParameters
-from steps.runbooks.verify_backup.expectations import format_answer, format_expectation, mismatch, parse_duration
-from steps.runbooks.verify_backup.queries import parse_queries
+from steps.orchestration.verification.expectations import format_answer, format_expectation, mismatch, parse_duration
+from steps.orchestration.verification.queries import parse_queries
 
 SNAPSHOT_TIME = datetime(2026, 11, 21, 3, 0, tzinfo=UTC)
 

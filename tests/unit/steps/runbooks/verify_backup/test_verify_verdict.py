@@ -22,9 +22,9 @@ from steps.backups.scratch.records import (
 )
 from steps.core.errors import BadParameters
 from steps.core.text import format_bytes, format_duration
-from steps.runbooks.verify_backup import page as verify_page
+from steps.orchestration.verification import page as verify_page
+from steps.orchestration.verification.verdict import judge
 from steps.runbooks.verify_backup.report import summary
-from steps.runbooks.verify_backup.verdict import judge
 from tests.help.runbooks.verify_results import ALL, CHECKS, OBJECTS, ORDER, RESTORATION, SCRATCH, TABLES, judged
 
 

@@ -1,0 +1,1 @@
+"""Collects the evidence of a failure, and identifies its likely cause."""

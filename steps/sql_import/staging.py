@@ -1,0 +1,143 @@
+"""The second pass over a SQL file, which fills the staging schemas."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from contextlib import ExitStack, closing
+
+from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS, MAX_BYTES, MIN_BYTES, split_definition
+from steps.backups.loading.objects import VIEW_SQL_MODE
+from steps.backups.loading.rows import Target
+from steps.backups.swap.displaced_tables import with_schema_name
+from steps.backups.swap.staging import TemporaryNames
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
+from steps.clients.mysql.tokens import Name
+from steps.cluster.state.restores.scope import read_existing_objects
+from steps.cluster.state.restores.state import Restore
+from steps.core.log import log
+from steps.sql_import.reading.model import Action, Create, Drop, Rows, Survey
+from steps.sql_import.rows import RowLoader
+from steps.sql_import.staged_objects import save_definitions
+from steps.sql_import.statements import StagingSession, confined, redirected
+
+
+def stage(target: Target, state: Restore, found: Survey, todo: Iterable[Action], parallel: int) -> Counter[Name]:  # noqa: C901
+    """Create the tables, rows and stored programs in the staging schemas, and return the warnings for each table."""
+    names = TemporaryNames(state)
+    with target.session() as connection:
+        existing = read_existing_objects(connection).schemas & names.schemas.keys()
+        for live, staging in names.schemas.items():
+            query(connection, _create_schema(connection, live if live in existing else "", staging))
+    programs: list[Action] = []
+    with confined(target, names) as limited, ExitStack() as stack:
+        tables, *others = (
+            StagingSession(stack.enter_context(limited.session(ALTER_TIMEOUT_SECONDS)), names.schemas)
+            for _ in range(parallel + 1)
+        )
+        if target.others:  # A secondary leaves the group if a table is valid only without strict mode.
+            query(tables.connection, "SET innodb_strict_mode = DEFAULT")
+        alters = stack.enter_context(limited.session(ALTER_TIMEOUT_SECONDS))
+        indexes = RemovedIndexes(alters, names.schemas, found.row_bytes)
+        loader = stack.enter_context(closing(RowLoader(others)))
+        for action in todo:
+            target.check_appliers()
+            if isinstance(action, Rows):
+                indexes.remove(action.name)
+                loader.add(action)
+            elif action.kind == "table":
+                if indexes.pending or not isinstance(action, Create):
+                    loader.drain()
+                    indexes.add_back()
+                tables.run(action)
+            elif action.kind != "schema":
+                programs.append(action)
+            elif action.name.schema not in existing:
+                # An existing schema keeps its options, because other tables depend on them.
+                _set_schema_options(tables, action, names)
+                if not isinstance(action, Create):
+                    programs.append(action)  # A stored program keeps the collation that its schema has at its creation.
+        loader.drain()
+        indexes.add_back()
+    views: dict[tuple[str, str], str] = {}
+    with target.session() as connection:
+        session = StagingSession(connection, names.schemas)
+        for action in programs:
+            if action.kind == "view" and isinstance(action, Drop):
+                del views[action.name]
+            elif action.kind == "view":
+                views[action.name] = _view_sql(target, action)
+            else:
+                session.run(action)
+    with target.session() as connection:
+        save_definitions(connection, state, views, found.enabled_events)
+    return loader.warnings
+
+
+def _create_schema(connection: Connection, like: str, name: str) -> str:
+    definition = str(query(connection, f"SHOW CREATE DATABASE {quoted(like)}")[0][1]) if like else "CREATE DATABASE `s`"
+    return with_schema_name(definition, "CREATE DATABASE", name)
+
+
+def _set_schema_options(session: StagingSession, action: Action, names: TemporaryNames) -> None:
+    """Apply the options of a CREATE or ALTER DATABASE statement to the staging schema, which already exists."""
+    staging = quoted(names.schemas[action.name.schema]).encode()
+    if not isinstance(action, Create):
+        session.run(action)
+    elif options := redirected(action, names.schemas).partition(staging)[2].strip():
+        query(session.connection, f"ALTER DATABASE {staging.decode()} {options.decode(errors='replace')}")
+
+
+def _view_sql(target: Target, view: Action) -> str:
+    """Return the SQL that creates a view, in the format of a backup."""
+    settings = view.session
+    with target.session() as connection:
+        sql = f"SELECT CONVERT(CONVERT(X'{view.sql.hex()}' USING {settings.character_set_client}) USING utf8mb4)"
+        definition = str(query(connection, sql)[0][0])
+    collation = f"SET collation_connection = '{settings.collation_connection}';\n" * bool(settings.collation_connection)
+    modes = ",".join(filter(None, [settings.sql_mode, VIEW_SQL_MODE]))
+    return (
+        f"SET NAMES utf8mb4;\n{collation}SET sql_mode = '{modes}';\nCREATE {definition[len('CREATE') :].strip()}\n;\n"
+        f"SET NAMES utf8mb4;\nSET sql_mode = '{VIEW_SQL_MODE}';\n"
+    )
+
+
+class RemovedIndexes:
+    """The indexes that are removed from large staged tables, because a sorted build is faster.
+
+    Call `add_back` before any other DDL, and after the last rows.
+
+    Args:
+        row_bytes: The size of the INSERT statements for each table.
+    """
+
+    def __init__(self, connection: Connection, staging: Mapping[str, str], row_bytes: Mapping[Name, int]) -> None:
+        self._connection, self._staging = connection, staging
+        self._large = {name for name, size in row_bytes.items() if MIN_BYTES <= size <= MAX_BYTES}
+        self.pending: list[str] = []
+
+    def remove(self, name: Name) -> None:
+        """Remove a table's indexes, if it is large and this is the first call for it."""
+        import mysql.connector
+
+        if name not in self._large:
+            return
+        self._large.remove(name)
+        table = Name(self._staging[name.schema], name.table).sql
+        parts = split_definition(str(query(self._connection, f"SHOW CREATE TABLE {table}")[0][1]))
+        drops = [*(f"DROP FOREIGN KEY {key}" for key in parts.foreign), *(f"DROP KEY {key}" for key in parts.keys)]
+        if not drops:
+            return
+        try:
+            query(self._connection, f"ALTER TABLE {table} {', '.join(drops)}")
+        except mysql.connector.Error as error:
+            if refuses_statement(error):
+                return  # A foreign key of another table needs one of the indexes.
+            raise
+        for definitions in filter(None, (parts.keys, parts.foreign)):
+            self.pending.append(f"ALTER TABLE {table} ADD {', ADD '.join(definitions.values())}")
+        log("indexes-deferred", table=str(name), indexes=len(parts.keys))
+
+    def add_back(self) -> None:
+        while self.pending:
+            query(self._connection, self.pending.pop(0))

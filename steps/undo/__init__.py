@@ -1,0 +1,1 @@
+"""Reverses the row changes of transactions on a live server, from its binary log."""
