@@ -26,7 +26,7 @@ from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.model.client import Kube, connect
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.state.topology import read_topology
-from steps.drills.faults.evidence import Evidence, Proof, Target
+from steps.drills.faults.evidence import Evidence, FaultTarget, Proof
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.registry import Crash, Switchover
 from steps.drills.guards import read_facts
@@ -58,10 +58,10 @@ class FrozenRouters(Fault):
         self._stopped = False
         self.frozen_seconds = 0.0
 
-    def describe(self, target: Target) -> str:
+    def describe(self, target: FaultTarget) -> str:
         return f"SIGSTOP to the Routers {self._pids} for {FROZEN_SECONDS:.3f} s"
 
-    def inject(self, context: FaultContext, target: Target) -> None:
+    def inject(self, context: FaultContext, target: FaultTarget) -> None:
         """Stop the Routers, wait, and resume them."""
         for pid in self._pids:
             os.kill(pid, signal.SIGSTOP)
@@ -74,7 +74,7 @@ class FrozenRouters(Fault):
             for pid in self._pids:
                 os.kill(pid, signal.SIGCONT)
 
-    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+    def proof(self, target: FaultTarget, evidence: Evidence) -> Proof | None:
         """Return proof of the fault if every Router process was in the stopped state, and None otherwise."""
         if not self._stopped or not self.frozen_seconds:
             return None
@@ -85,10 +85,10 @@ class FrozenRouters(Fault):
 class Nothing(Crash):
     """A crash fault that has no effect, which simulates a failed injection."""
 
-    def inject(self, context: FaultContext, target: Target) -> None:
+    def inject(self, context: FaultContext, target: FaultTarget) -> None:
         """Inject no fault."""
 
-    def detection_timeout(self, target: Target) -> float:
+    def detection_timeout(self, target: FaultTarget) -> float:
         """Return a short timeout for detecting the fault. The fault does nothing, so it will never be detected."""
         return 3.0
 

@@ -12,7 +12,7 @@ from steps.cluster.model.policy.settings import is_switched_off
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.drills.facts import kill_switch_message, read_kill_switch
-from steps.drills.faults.evidence import Target
+from steps.drills.faults.evidence import FaultTarget
 from steps.drills.faults.fault import Fault
 from steps.drills.faults.samples import GroupSnapshot
 from steps.drills.options import DrillParameters
@@ -136,6 +136,6 @@ StopReason = Callable[[], str]
 """A callback that returns the reason to stop a drill, or an empty string to continue."""
 
 
-def recovery_timeout(fault: Fault, target: Target) -> float:
+def recovery_timeout(fault: Fault, target: FaultTarget) -> float:
     """Return the seconds allowed to restore full redundancy, including the time for the old pod to terminate."""
     return fault.termination_seconds(target) + OPERATOR_SECONDS + JOIN_SECONDS * len(target.all_targets)

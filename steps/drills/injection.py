@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 
 from steps.core.log import log
-from steps.drills.faults.evidence import Target
+from steps.drills.faults.evidence import FaultTarget
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.measurement import Measurement
 from steps.drills.target import rollback_state
@@ -37,7 +37,7 @@ class Injection:
         self._release: threading.Thread | None = None
         self._release_began = 0.0
 
-    def begin(self, target: Target) -> None:
+    def begin(self, target: FaultTarget) -> None:
         """Start injecting the fault in a background thread."""
         self._measurement.target = target
         self._measurement.injected_at = self._clock()
@@ -45,7 +45,7 @@ class Injection:
         self._thread.start()
         log("fault-injected", plan=self._measurement.plan)
 
-    def _inject(self, target: Target) -> None:
+    def _inject(self, target: FaultTarget) -> None:
         try:
             self._measurement.injector_evidence = self._fault.inject(self._context, target) or ""
         except Exception as error:

@@ -20,7 +20,7 @@ from steps.core.declare import artifact, parameter
 from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
-from steps.drills.faults.evidence import Evidence, Proof, ServerProcess, Target
+from steps.drills.faults.evidence import Evidence, FaultTarget, Proof, ServerProcess
 from steps.drills.faults.samples import GroupSnapshot, MemberSample, PodSample, group_snapshots
 from steps.drills.workload.attempts import Attempt, Outcome
 from steps.drills.workload.clock import Stall
@@ -90,7 +90,7 @@ class Measurement(ClientHistory):
     plan: str
     parameters: dict[str, Any]
     started_at: str
-    target: Target
+    target: FaultTarget
     steady_from: float = 0.0
     injected_at: float | None = None
     injected_until: float | None = None
@@ -230,13 +230,13 @@ def _by_field(values: dict[str, Any]) -> dict[str, Any]:
     return {_FIELDS.get(name, name): value for name, value in values.items()}
 
 
-def _target_to_json(target: Target) -> dict[str, Any]:
+def _target_to_json(target: FaultTarget) -> dict[str, Any]:
     values = {STORED_NAMES.get(name, name): value for name, value in dataclasses.asdict(target).items()}
     del values["preferred_pod"]  # The plan has it, and older releases reject an unknown key.
     return {**values, "also": [_target_to_json(other) for other in target.other_targets]}
 
 
-def _target(values: dict[str, Any]) -> Target:
+def _target(values: dict[str, Any]) -> FaultTarget:
     initial_pod, router, process = PodSample(*values["before"]), values.get("router"), values.get("process")
     nested = {
         "initial_pod": initial_pod,
@@ -244,7 +244,7 @@ def _target(values: dict[str, Any]) -> Target:
         "process": ServerProcess(**process) if process else None,
         "other_targets": tuple(_target(other) for other in values.get("also") or ()),
     }
-    return Target(**{**_by_field(values), **nested})
+    return FaultTarget(**{**_by_field(values), **nested})
 
 
 def save(measurement: Measurement, path: Path) -> None:

@@ -32,7 +32,7 @@ from steps.drills.abort_limits import AbortLimits, KillSwitch, StopReason, recov
 from steps.drills.application import application_of
 from steps.drills.catch_up import CatchUp
 from steps.drills.facts import DrillFacts
-from steps.drills.faults.evidence import Evidence, Proof, Target
+from steps.drills.faults.evidence import Evidence, FaultTarget, Proof
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.samples import GroupSnapshot, GroupViewAggregator
 from steps.drills.guards import require_safe
@@ -221,7 +221,7 @@ class Drill:
                 located = replace(member, address=address_of(member.pod))
                 self._measurement.end_reason += f"; {describe_backlog(located, primary, self._context.credentials)}"
 
-    def _expiry(self, target: Target) -> str:
+    def _expiry(self, target: FaultTarget) -> str:
         if not self._by_hand:
             return ""
         p = self._parameters
@@ -229,13 +229,13 @@ class Drill:
         seconds += p.max_app_downtime_seconds or 0.0
         return self._clock.wall(self._clock() + seconds).isoformat(timespec="seconds")
 
-    def _wait_seconds(self, target: Target) -> float:
+    def _wait_seconds(self, target: FaultTarget) -> float:
         """Return the total seconds allowed from the start of the injection until the group has recovered."""
         hold_seconds = self._parameters.hold_seconds if self._fault.has_duration else 0.0
         switch_seconds = self._context.switch_rules.total_seconds if target.preferred_primary else 0.0
         return self._fault.injection_timeout(target) + switch_seconds + hold_seconds + self._recovery_seconds(target)
 
-    def _recovery_seconds(self, target: Target) -> float:
+    def _recovery_seconds(self, target: FaultTarget) -> float:
         """Return the seconds allowed for recovery after the fault ends.
 
         This is `timeout-seconds` if that is set, and otherwise the fault's default.
@@ -324,7 +324,7 @@ class Drill:
             self._snapshots.append(snapshot)
             self._abort_limits.update_group(snapshot)
 
-    def _record_injection(self, target: Target) -> None:
+    def _record_injection(self, target: FaultTarget) -> None:
         """Record the fault before it is injected, so that a later attempt of this run ends the drill instead."""
         facts = self._facts
         state = {"target": (target.router or target).pod}
@@ -378,7 +378,7 @@ class Drill:
             if recovered_at is None and now >= timeout_at and not is_extended:
                 return self._end("timeout", self._describe_timeout(target, catch_up))
 
-    def _describe_timeout(self, target: Target, catch_up: CatchUp) -> str:
+    def _describe_timeout(self, target: FaultTarget, catch_up: CatchUp) -> str:
         summary = "no member sample was received"
         if self._snapshots:
             topology = self._snapshots[-1].topology

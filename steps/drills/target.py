@@ -15,7 +15,7 @@ from steps.cluster.model.operator.diagnostics import ROUTER_ATTRIBUTES_SQL, ROUT
 from steps.cluster.state.cluster_set import read_cluster_set
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import Refused, Temporary
-from steps.drills.faults.evidence import Target
+from steps.drills.faults.evidence import FaultTarget
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.samples import pod_sample
 from steps.drills.sampler import GroupSampler
@@ -43,7 +43,7 @@ def primary_of(topology: Topology) -> Member:
     return topology.primary
 
 
-def choose_target(context: FaultContext, fault: Fault, topology: Topology) -> Target:
+def choose_target(context: FaultContext, fault: Fault, topology: Topology) -> FaultTarget:
     """Return the fault's target, which is usually the primary.
 
     The target's timestamps are placeholders until `as_last_seen` fills them in from the samples.
@@ -52,12 +52,12 @@ def choose_target(context: FaultContext, fault: Fault, topology: Topology) -> Ta
     member = fault.target_member(topology) or primary
     pod = context.kube.get("pods", member.pod)
     preferred = fault.preferred_primary(context, topology)
-    return Target(
+    return FaultTarget(
         pod=member.pod,
         server=member.id,
         initial_pod=pod_sample(0.0, pod),
         other_targets=tuple(
-            Target(other.pod, other.id, pod_sample(0.0, context.kube.get("pods", other.pod)))
+            FaultTarget(other.pod, other.id, pod_sample(0.0, context.kube.get("pods", other.pod)))
             for other in fault.other_members(topology)
         ),
         outage=fault.outage,
@@ -70,7 +70,7 @@ def choose_target(context: FaultContext, fault: Fault, topology: Topology) -> Ta
     )
 
 
-def as_last_seen(target: Target, sampler: GroupSampler) -> Target:
+def as_last_seen(target: FaultTarget, sampler: GroupSampler) -> FaultTarget:
     """Return `target`, updated from the latest samples. This is the baseline for detecting the fault's effect."""
     initial_pod = sampler.pods.current[target.pod]
     start_times = [s.server_started for s in sampler.samples if s.pod == target.pod and s.server_started]
@@ -85,13 +85,13 @@ def as_last_seen(target: Target, sampler: GroupSampler) -> Target:
     )
 
 
-def require_preconditions(context: FaultContext, fault: Fault, target: Target) -> None:
+def require_preconditions(context: FaultContext, fault: Fault, target: FaultTarget) -> None:
     """Raise `Refused` if the fault cannot be injected into its target."""
     if reasons := fault.target_preconditions(target) + fault.cluster_preconditions(context, target):
         raise Refused.because(reasons)
 
 
-def rollback_state(target: Target) -> dict[str, Any]:
+def rollback_state(target: FaultTarget) -> dict[str, Any]:
     """Return the details of the target that are needed to undo the fault. They are stored in the cluster lock."""
     state: dict[str, Any] = {"primary": target.pod, "server": target.server}
     if target.router is not None:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from steps.cluster.operations.restarts.restart import RestartEvent
-from steps.cluster.operations.restarts.restart_plan import Plan
+from steps.cluster.operations.restarts.restart_plan import RestartPlan
 from steps.core.declare import parameter
 from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement
 
@@ -83,7 +83,7 @@ class MeasuredRun:
             lines.append(f"  {action:<40}{event.seconds:6.1f} s{self.downtime_of(event)}")
         return lines
 
-    def restart_summary(self, cluster: str, plan: Plan, earlier: Sequence[str]) -> str:
+    def restart_summary(self, cluster: str, plan: RestartPlan, earlier: Sequence[str]) -> str:
         """Format the result of a rolling restart. `earlier` has the pods that an interrupted attempt restarted."""
         total = len({*plan.order, *earlier})
         heading = f"{cluster}: {len(earlier) + len(self.done_now)} of {total} restarted (method {plan.method})"

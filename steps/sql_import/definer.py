@@ -6,10 +6,10 @@ from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.model.application_account import MAX_PATTERN, grant_patterns, import_definer
 from steps.core.errors import Refused
 from steps.core.text import join_names
-from steps.sql_import.reading.model import Survey
+from steps.sql_import.reading.model import FileContents
 
 
-def check_definer(connection: Connection, found: Survey) -> list[str]:
+def check_definer(connection: Connection, found: FileContents) -> list[str]:
     """Return the plan's sentences about the account. Raise Refused if it cannot get its rights."""
     confined = found.confined_objects
     if not confined:
@@ -34,7 +34,7 @@ def check_definer(connection: Connection, found: Survey) -> list[str]:
     return lines
 
 
-def create_definer(connection: Connection, found: Survey) -> list[str]:
+def create_definer(connection: Connection, found: FileContents) -> list[str]:
     """Create the account if an object needs it, and return a sentence with its name."""
     if not found.confined_objects:
         return []

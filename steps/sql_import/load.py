@@ -34,7 +34,7 @@ from steps.core.text import counted, join_names
 from steps.sql_import.definer import check_definer, create_definer
 from steps.sql_import.reading.actions import actions
 from steps.sql_import.reading.decoding import decoded
-from steps.sql_import.reading.model import RawStatement, Survey, key_of
+from steps.sql_import.reading.model import FileContents, RawStatement, key_of
 from steps.sql_import.reading.splitting import split
 from steps.sql_import.reading.survey import survey
 from steps.sql_import.script.adapt import adaptation_error
@@ -80,7 +80,7 @@ class Result:
         needs: The existing objects that a script uses. None for a plain dump.
     """
 
-    found: Survey
+    found: FileContents
     notes: list[str] = field(default_factory=list)
     definer_notes: list[str] = field(default_factory=list)
     aside: list[str] = field(default_factory=list)
@@ -248,7 +248,7 @@ def _find_definer(name: str, accounts: list[tuple[str, str]]) -> tuple[str, str]
     return account
 
 
-def _check_schema(connection: Connection, found: Survey) -> None:
+def _check_schema(connection: Connection, found: FileContents) -> None:
     """Raise Refused if the import could change a schema other than the one that the user named."""
     schema, changed = found.options.default_schema, set(found.schemas)
     existing = read_existing_objects(connection).schemas.difference(SYSTEM_SCHEMAS)
@@ -264,7 +264,7 @@ def _check_schema(connection: Connection, found: Survey) -> None:
         raise Refused.because([reason])
 
 
-def check_existing(connection: Connection, found: Survey, request: Request) -> list[str]:
+def check_existing(connection: Connection, found: FileContents, request: Request) -> list[str]:
     """Return the file's objects that already exist. Raise Refused if there are any and `replace` is not set."""
     live = list_objects(connection)
     existing = list(dict.fromkeys(str(name) for kind, name in found.objects if key_of(kind, name) in live))

@@ -16,13 +16,13 @@ from steps.clients.mysql.tokens import Name
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import Restore
 from steps.core.log import log
-from steps.sql_import.reading.model import Action, Create, Drop, Rows, Survey
+from steps.sql_import.reading.model import Action, Create, Drop, FileContents, Rows
 from steps.sql_import.rows import RowLoader
 from steps.sql_import.staged_objects import save_definitions
 from steps.sql_import.statements import StagingSession, confined, redirected
 
 
-def stage(target: Target, state: Restore, found: Survey, todo: Iterable[Action], parallel: int) -> Counter[Name]:  # noqa: C901
+def stage(target: Target, state: Restore, found: FileContents, todo: Iterable[Action], parallel: int) -> Counter[Name]:  # noqa: C901
     """Create the tables, rows and stored programs in the staging schemas, and return the warnings for each table."""
     names = TemporaryNames(state)
     with target.session() as connection:

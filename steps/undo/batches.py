@@ -24,7 +24,7 @@ from steps.undo.definitions import read_fingerprint
 from steps.undo.images import DELETE, INSERT, UPDATE, EventWriter, bitmap, full_image, split_values
 from steps.undo.server import IDLE_SECONDS, Server, is_permanent
 from steps.undo.staging import Staging, table_map
-from steps.undo.store import CHUNK_BYTES, COLUMNS, Change, Store, Table, open_database
+from steps.undo.store import CHUNK_BYTES, COLUMNS, NetChange, Store, Table, open_database
 
 BATCH_SECONDS = 0.2
 """Target duration of a batch. The batch size is adjusted to meet it, which limits how long clients wait for locks."""
@@ -83,7 +83,7 @@ class Applier:
         self._partial = {table.number: PartialRows(table) for table in store.tables if table.altered or table.rules}
         self._drifted: set[int] = set()
 
-    def run(self, most_rows: int, rows_per_second: int, committed: Callable[[Sequence[Change]], None]) -> None:
+    def run(self, most_rows: int, rows_per_second: int, committed: Callable[[Sequence[NetChange]], None]) -> None:
         """Apply all changes that have no conflict, and call `committed` after each batch.
 
         Raises:
@@ -91,11 +91,11 @@ class Applier:
         """
         sql = f"SELECT {COLUMNS} FROM changes INDEXED BY in_order WHERE conflict IS NULL ORDER BY level, cycle, tbl, id"
         most_rows = min(most_rows, rows_per_second or most_rows)
-        size, returned = min(FIRST_BATCH_ROWS, most_rows), deque[Change]()
+        size, returned = min(FIRST_BATCH_ROWS, most_rows), deque[NetChange]()
         self._server.run(f"SET SESSION lock_wait_timeout = 1, wait_timeout = {STALLED_SECONDS}")
         try:
             with closing(self._store.db.execute(sql)) as cursor:
-                changes = map(Change._make, cursor)
+                changes = map(NetChange._make, cursor)
                 while batch := self._take(changes, returned, size):
                     for _ in polling.poll(BUSY_SECONDS, interval=0.05):
                         started = polling.now()
@@ -120,14 +120,14 @@ class Applier:
             if until - polling.now() > 1:
                 self._server.run("DO 0")
 
-    def _take(self, changes: Iterator[Change], returned: deque[Change], size: int) -> list[Change]:
+    def _take(self, changes: Iterator[NetChange], returned: deque[NetChange], size: int) -> list[NetChange]:
         """Return the next batch of changes.
 
         Changes that form a dependency cycle are never split across batches. If a cycle does not fit in this batch, the
         whole cycle moves to the next one.
         """
         limit = min(CHUNK_BYTES, self._server.transaction_limit // 4 or CHUNK_BYTES)
-        batch: list[Change] = []
+        batch: list[NetChange] = []
         used = start = 0
         while change := (returned.popleft() if returned else next(changes, None)):
             if not (change.cycle and batch and change.cycle == batch[-1].cycle):
@@ -139,7 +139,7 @@ class Applier:
                 return batch[:start]
         return batch
 
-    def _try(self, batch: list[Change]) -> bool:
+    def _try(self, batch: list[NetChange]) -> bool:
         """Run one batch as a transaction. Return False if it was rolled back because a client holds a lock."""
         server = self._server
         try:
@@ -186,7 +186,7 @@ class Applier:
                 return
         raise Stopped(f"{definition.name} was altered during the run")
 
-    def _conflicts(self, batch: list[Change], *, locking: bool) -> dict[int, str]:
+    def _conflicts(self, batch: list[NetChange], *, locking: bool) -> dict[int, str]:
         tables = self._store.tables
         # Skip the conflict check for a batch that only inserts into tables without foreign keys.
         # MySQL itself rejects any duplicate key in such a batch.
@@ -222,7 +222,7 @@ class Applier:
         with in_background(watch, wait_seconds=None):
             yield interrupted
 
-    def _statements(self, batch: list[Change]) -> Iterator[bytes]:
+    def _statements(self, batch: list[NetChange]) -> Iterator[bytes]:
         for (number, kind, checked, columns), steps in groupby(self._steps(batch), lambda step: step[:4]):
             if columns:
                 map_body, size = self._partial[number].map_body, self._partial[number].size
@@ -242,7 +242,7 @@ class Applier:
             return number, kind, checked, b"", (new or b"") + (old or b"")
         return number, kind, checked, *self._partial[number].encode(new, old, written)
 
-    def _steps(self, batch: list[Change]) -> Iterator[_Step]:
+    def _steps(self, batch: list[NetChange]) -> Iterator[_Step]:
         for cycle, group in groupby(batch, lambda change: change.cycle):
             if not cycle:
                 for change in group:

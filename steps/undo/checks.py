@@ -21,7 +21,7 @@ from steps.undo.definitions import (
 )
 from steps.undo.server import Server
 from steps.undo.staging import ID, Staging
-from steps.undo.store import Change
+from steps.undo.store import NetChange
 
 # In the SQLite tables below, `row` is a hash of a live row's key, and `rule` is the name of a constraint.
 # The SQLite column `value` is a hash of a key's value, and is the same for values that the collation treats as equal.
@@ -102,7 +102,7 @@ class Checks:
         self.drifted: set[int] = set()
         db.executescript(_FACTS)
 
-    def examine(self, staging: Staging, changes: Sequence[Change]) -> None:
+    def examine(self, staging: Staging, changes: Sequence[NetChange]) -> None:
         """Load one table's changes into its staging table, and compare them with the live rows.
 
         The caller must roll back the inserts into the staging table.
@@ -125,7 +125,7 @@ class Checks:
     def resolve(self) -> None:
         self._db.executescript(_RESOLVE)
 
-    def _keys_are_free(self, staging: Staging, changes: Sequence[Change]) -> bool:
+    def _keys_are_free(self, staging: Staging, changes: Sequence[NetChange]) -> bool:
         """Return True if the deleted rows can be reinserted without being staged and checked.
 
         Two conditions must hold. The only constraint that the rows could violate is a unique key on one integer column,
@@ -153,7 +153,7 @@ class Checks:
             texts = [str(constant) for constant in constants]
             self._db.executemany(f"INSERT OR IGNORE INTO {facts} VALUES ({marks})", ([*row, *texts] for row in rows))
 
-    def _compare_rows(self, staging: Staging, changes: Sequence[Change]) -> None:
+    def _compare_rows(self, staging: Staging, changes: Sequence[NetChange]) -> None:
         table = staging.table.definition
         assert table.key
         same = identical([column for column in table.columns if not column.virtual], "n", "l")

@@ -45,7 +45,7 @@ from steps.undo.selection import TableSelection
 from steps.undo.server import INTERRUPTED, WRITER_LOCK, Server, is_permanent
 from steps.undo.source import Log, find_extent
 from steps.undo.staging import Staging
-from steps.undo.store import IS_UPDATE, SIZE, Change, Store, chunks
+from steps.undo.store import IS_UPDATE, SIZE, NetChange, Store, chunks
 
 FAILOVER_SECONDS = 180.0
 """How long to retry after temporary failures. The timeout restarts whenever an attempt has committed a batch."""
@@ -412,7 +412,7 @@ class _Attempt:
         request, store = self._request, self._store
         bar = Progress("Undoing rows", self._result.planned, "rows")
 
-        def committed(batch: Sequence[Change]) -> None:
+        def committed(batch: Sequence[NetChange]) -> None:
             self.has_committed = True
             self._result.undone += len(batch)
             for change in batch:

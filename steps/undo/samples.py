@@ -12,7 +12,7 @@ from steps.undo.definitions import SHOWN_CHARACTERS, Column
 from steps.undo.result import Sample, TableResult, Values
 from steps.undo.server import Server
 from steps.undo.staging import ID, Staging
-from steps.undo.store import LOGGED_COLUMNS, Change, Store, chunks
+from steps.undo.store import LOGGED_COLUMNS, NetChange, Store, chunks
 
 SAMPLES, CONFLICT_SAMPLES = 3, 10
 CONFLICT_FIELDS = ("table", "key", "conflict", "before", "after", "now")
@@ -65,7 +65,7 @@ def list_updated_later(server: Server, store: Store, staging: Staging, result: T
     store.db.execute(f"UPDATE changes SET updated_later = 0 WHERE {unlisted}")
 
 
-def _csv_rows(server: Server, store: Store, staging: Staging, changes: Sequence[Change]) -> Iterator[Iterator[str]]:
+def _csv_rows(server: Server, store: Store, staging: Staging, changes: Sequence[NetChange]) -> Iterator[Iterator[str]]:
     for start in range(0, len(changes), _CSV_ROWS):
         for row in _samples(server, store, staging, changes[start : start + _CSV_ROWS], CSV_CHARACTERS + 1):
             values = map(_json, (row.before, row.after, row.live))
@@ -88,7 +88,7 @@ def _as_text(cell: str) -> str:
     return f"'{cell}" if cell.lstrip().startswith(("=", "+", "-", "@")) else cell
 
 
-def _samples(server: Server, store: Store, staging: Staging, changes: Sequence[Change], length: int) -> list[Sample]:
+def _samples(server: Server, store: Store, staging: Staging, changes: Sequence[NetChange], length: int) -> list[Sample]:
     """Read the three versions of each row, with at most `length` characters per value."""
     if not changes:
         return []

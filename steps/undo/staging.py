@@ -17,7 +17,7 @@ from steps.cluster.state.work_tables import SCHEMA
 from steps.undo.definitions import Column
 from steps.undo.images import INSERT, EventWriter, Projection, bitmap
 from steps.undo.server import Server
-from steps.undo.store import Change, Table
+from steps.undo.store import NetChange, Table
 
 ID = "`tiphys change`"
 """Primary key column of a staging table.
@@ -79,11 +79,11 @@ class Staging:
         )
         self._server.run(f"CREATE TABLE {self.sql} ({definitions}, {ID} BIGINT NOT NULL PRIMARY KEY) ENGINE=InnoDB")
 
-    def load(self, changes: Sequence[Change], *, whole: bool = False) -> None:
+    def load(self, changes: Sequence[NetChange], *, whole: bool = False) -> None:
         """Insert row images into the staging table. Unless `whole` is set, old images have only their key columns."""
         self._server.send(self._statements(changes, self._all if whole else self._keys))
 
-    def _statements(self, changes: Sequence[Change], old: Projection) -> Iterator[bytes]:
+    def _statements(self, changes: Sequence[NetChange], old: Projection) -> Iterator[bytes]:
         size, statements = self._count + 1, self._writer.statements
         images = (
             (self._all, [(-change.id, change.new) for change in changes if change.new]),

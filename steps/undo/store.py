@@ -39,7 +39,7 @@ CREATE INDEX moved ON changes (tbl, old_key) WHERE old_key != key;
 """
 
 
-class Change(NamedTuple):
+class NetChange(NamedTuple):
     """The net change to one row.
 
     Attributes:
@@ -111,7 +111,7 @@ class Table:
     def added(self) -> list[Column]:
         return [column for column in self.live_columns if column not in self.definition.columns]
 
-    def restored(self, change: Change, *, guarded_only: bool = False) -> set[int] | None:
+    def restored(self, change: NetChange, *, guarded_only: bool = False) -> set[int] | None:
         """Return the positions of the columns that the undo of a change writes, or None if it needs the whole row.
 
         Args:
@@ -311,13 +311,13 @@ class Store:
                 self.db.execute("DELETE FROM changes WHERE id = ?", (number,))
         self.db.execute("DROP TABLE exchanged")
 
-    def changes(self, condition: str, columns: str = COLUMNS) -> Iterator[Change]:
-        return map(Change._make, self.db.execute(f"SELECT {columns} FROM changes NOT INDEXED WHERE {condition}"))
+    def changes(self, condition: str, columns: str = COLUMNS) -> Iterator[NetChange]:
+        return map(NetChange._make, self.db.execute(f"SELECT {columns} FROM changes NOT INDEXED WHERE {condition}"))
 
 
-def chunks(changes: Iterable[Change]) -> Iterator[list[Change]]:
+def chunks(changes: Iterable[NetChange]) -> Iterator[list[NetChange]]:
     """Split changes into lists that are small enough to stage at once."""
-    chunk: list[Change] = []
+    chunk: list[NetChange] = []
     size = 0
     for change in changes:
         chunk.append(change)

@@ -29,7 +29,7 @@ from steps.drills.faults.drain.eviction import (
 )
 from steps.drills.faults.drain.fault import DrainNode
 from steps.drills.faults.drain.inventory import DrainOptions, NodeInventory, inspect_node
-from steps.drills.faults.evidence import Target
+from steps.drills.faults.evidence import FaultTarget
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.samples import PodSample
 from tests.cluster.real import NAMESPACE, Object, Real, RecordDrain, uids, wait_for
@@ -51,9 +51,11 @@ def narrowed(found: NodeInventory, namespaces: Sequence[str]) -> NodeInventory:
     return replace(found, decisions=[decision for decision in found.decisions if decision.namespace in namespaces])
 
 
-def fault_arguments(kube: Kube, cluster: str) -> tuple[FaultContext, Target]:
+def fault_arguments(kube: Kube, cluster: str) -> tuple[FaultContext, FaultTarget]:
     pod = f"{cluster}-0"
-    return FaultContext(kube, cluster, login_as("root", "unused")), Target(pod, "uuid-0", PodSample(0.0, pod, "uid"))
+    return FaultContext(kube, cluster, login_as("root", "unused")), FaultTarget(
+        pod, "uuid-0", PodSample(0.0, pod, "uid")
+    )
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ from steps.clients.mysql.connection import query
 from steps.clients.mysql.tokens import Name
 from steps.core.text import join_names
 from tiphys.binlogs.filters import ChangeFilter
-from tiphys.binlogs.members import Member
+from tiphys.binlogs.members import BinlogServer
 from tiphys.binlogs.summary import Change, Summary
 from tiphys.errors import ToolError
 
@@ -30,7 +30,7 @@ _ACTIONS = ("CASCADE", "SET NULL")
 class CascadeWarnings:
     """Builds the warnings of one command. `members` is called only if a change may have cascaded unlogged."""
 
-    def __init__(self, members: Callable[[], Sequence[Member]]) -> None:
+    def __init__(self, members: Callable[[], Sequence[BinlogServer]]) -> None:
         self._members = members
 
     def about_shown(self, summaries: Iterable[Summary]) -> list[str]:
@@ -73,7 +73,7 @@ class CascadeWarnings:
         return None
 
 
-def _read_effects(member: Member) -> dict[Change, set[Change]]:
+def _read_effects(member: BinlogServer) -> dict[Change, set[Change]]:
     with member.session() as connection:
         keys = query(connection, _FOREIGN_KEYS)
     effects = defaultdict(set)

@@ -9,7 +9,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
 from tiphys.binlogs.ddl_log import Ddl, Place, Stretch, ddl_in
 from tiphys.binlogs.live import show_create_table
-from tiphys.binlogs.members import Member
+from tiphys.binlogs.members import BinlogServer
 from tiphys.binlogs.screening import Passed, statements_of
 
 
@@ -23,7 +23,7 @@ class _Logged(NamedTuple):
 class MemberDdl:
     """The counterpart of `DdlLog` for a member's own binlogs. It uses only the GTID of a `Place`."""
 
-    def __init__(self, member: Member) -> None:
+    def __init__(self, member: BinlogServer) -> None:
         self._member, self._tables = member, dict[Name, tuple[str, GtidSet]]()
         self._statements: list[_Logged] = []
         # `_statements` has the DDL of the transactions that are in `_end` but not in `_start`.

@@ -33,7 +33,7 @@ _STATE_SQL = (
 )
 
 
-class Member:
+class BinlogServer:
     """A server pod and its state at the time `now`, by its own clock. Methods raise ToolError."""
 
     def __init__(self, api: Cluster, pod: str, credentials: Credentials) -> None:
@@ -93,7 +93,7 @@ class Member:
         """The time since which the binlogs are complete."""
         return self.first_commit(self.purged) if self.purged else EPOCH
 
-    def catches_up(self, primary: Member) -> bool:
+    def catches_up(self, primary: BinlogServer) -> bool:
         """Wait briefly for the transactions that the primary had, and return whether this member has them."""
         with self.session() as connection:
             if not wait_for_gtids(connection, primary.executed, CATCH_UP_SECONDS):
@@ -102,12 +102,12 @@ class Member:
         return True
 
 
-def online_members(api: Cluster, resource: InnoDBCluster) -> list[Member]:
+def online_members(api: Cluster, resource: InnoDBCluster) -> list[BinlogServer]:
     """Return the ONLINE members that respond. Raise ToolError if there are none, or if a permission is missing."""
     credentials, members, problems = forwarded_root_login(api, resource), [], []
     for pod in api.list("pods", f"{CLUSTER_LABEL}={resource.name},component=mysqld,{NO_REPLICA}"):
         try:
-            members.append(Member(api, pod["metadata"]["name"], credentials))
+            members.append(BinlogServer(api, pod["metadata"]["name"], credentials))
         except Forbidden:
             raise
         except ToolError as error:
@@ -117,7 +117,7 @@ def online_members(api: Cluster, resource: InnoDBCluster) -> list[Member]:
     return online
 
 
-def choose(members: list[Member], shortfall: Callable[[Member], float]) -> Member:
+def choose(members: list[BinlogServer], shortfall: Callable[[BinlogServer], float]) -> BinlogServer:
     """Return the member whose binlogs lack the least. Prefer the primary, as a secondary's GTIDs may be shifted."""
     primary = next((member for member in members if member.primary), None)
     ranked = sorted(members, key=lambda member: (shortfall(member), not member.primary, member.pod))

@@ -25,7 +25,7 @@ from tiphys.binlogs.ddl_log import Place
 from tiphys.binlogs.definitions import Definitions
 from tiphys.binlogs.live import LiveServer
 from tiphys.binlogs.member_ddl import MemberDdl
-from tiphys.binlogs.members import Member, choose, online_members
+from tiphys.binlogs.members import BinlogServer, choose, online_members
 from tiphys.binlogs.reading import ArchiveReader, has_ddl
 from tiphys.binlogs.row_search import LayoutFinder, RowSearch
 from tiphys.binlogs.screening import Passed, screened
@@ -94,7 +94,7 @@ class Sources:
             return None
 
     @cached_property
-    def _members(self) -> list[Member]:
+    def _members(self) -> list[BinlogServer]:
         try:
             return online_members(self._api, self._resource) if self._resource else []
         except ToolError as error:
@@ -139,7 +139,7 @@ class Sources:
 
     def _search_member(
         self,
-        member: Member,
+        member: BinlogServer,
         window: Window,
         found: Callable[[Summary], None],
         rows: RowSearch | None,
@@ -197,7 +197,7 @@ class Sources:
             return logged
         return self._finder(min(members, key=lambda member: not member.primary))(name, logged, place)
 
-    def _finder(self, member: Member) -> LayoutFinder:
+    def _finder(self, member: BinlogServer) -> LayoutFinder:
         if member.pod not in self._finders:
             self._finders[member.pod] = Definitions(MemberDdl(member), lambda *_: None).layout
         return self._finders[member.pod]

@@ -34,7 +34,7 @@ _UNREADABLE = "its records cannot be read"
 
 
 @dataclass(frozen=True)
-class Member:
+class ServerRow:
     """A server's pod. `role` is the operator's label, which can be some seconds old."""
 
     pod: str
@@ -63,7 +63,7 @@ class Safeguard:
 @dataclass(frozen=True)
 class Details:
     row: Row
-    members: Sequence[Member]
+    members: Sequence[ServerRow]
     safeguards: Sequence[Safeguard]
 
     def values(self) -> dict[str, Any]:
@@ -92,9 +92,9 @@ def read_details(cluster: Cluster, row: Row, now: datetime) -> Details:
     return Details(row, [_member(pod) for pod in sorted(pods, key=name_of)], _safeguards(row, row.resource, now))
 
 
-def _member(pod: Object) -> Member:
+def _member(pod: Object) -> ServerRow:
     role = Meta(pod).labels.get(ROLE_LABEL, "")
-    return Member(name_of(pod), role.lower(), is_ready(pod), pod["spec"].get("nodeName", ""))
+    return ServerRow(name_of(pod), role.lower(), is_ready(pod), pod["spec"].get("nodeName", ""))
 
 
 def _safeguards(row: Row, resource: InnoDBCluster, now: datetime) -> list[Safeguard]:

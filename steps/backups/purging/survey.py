@@ -50,7 +50,7 @@ class Server:
 
 
 @dataclass(frozen=True)
-class Survey:
+class BinlogUsage:
     """The members and their readers. `archive_error` is set if archiving is on and the archive cannot be read."""
 
     members: Sequence[Server]
@@ -66,7 +66,7 @@ class Survey:
         }
 
 
-def survey(kube: Kube, cluster: Cluster, credentials: Credentials) -> Survey:
+def survey(kube: Kube, cluster: Cluster, credentials: Credentials) -> BinlogUsage:
     """Read the state of a cluster without changing anything. `cluster` must include its declared labels."""
     archiving = cluster.labels.get(BINLOGS_LABEL) == "on"
     archived, archive_error = None, ""
@@ -85,7 +85,7 @@ def survey(kube: Kube, cluster: Cluster, credentials: Credentials) -> Survey:
     readers += cluster_set_readers([member.cluster_set for member in members])
     if archiving:
         readers.append(archive_reader(archived, [member.executed for member in members]))
-    return Survey(members, readers, archive_error)
+    return BinlogUsage(members, readers, archive_error)
 
 
 def archive_reader(archived: GtidSet | None, positions: Sequence[GtidSet | None]) -> Reader:

@@ -22,7 +22,7 @@ class ServerProcess:
 
 
 @dataclass(frozen=True)
-class Target:
+class FaultTarget:
     """The target of a fault, in its state before the injection.
 
     Attributes:
@@ -49,12 +49,12 @@ class Target:
     process: ServerProcess | None = None
     router: PodSample | None = None
     primary: str = ""
-    other_targets: tuple[Target, ...] = ()
+    other_targets: tuple[FaultTarget, ...] = ()
     outage: bool = False
     preferred_pod: str = ""
 
     @property
-    def all_targets(self) -> tuple[Target, ...]:
+    def all_targets(self) -> tuple[FaultTarget, ...]:
         """All members that the fault targets."""
         return (self, *self.other_targets)
 
@@ -99,7 +99,7 @@ class Proof:
     text: str
 
 
-def first_effect(target: Target, evidence: Evidence) -> float | None:
+def first_effect(target: FaultTarget, evidence: Evidence) -> float | None:
     """Return the earliest time at which the target stopped responding or the old primary was demoted."""
     demotions = (
         snapshot.at
@@ -112,7 +112,7 @@ def first_effect(target: Target, evidence: Evidence) -> float | None:
     return min(times, default=None)
 
 
-def unresponsive_since(target: Target, evidence: Evidence) -> float | None:
+def unresponsive_since(target: FaultTarget, evidence: Evidence) -> float | None:
     """Return when the target first failed to respond after the injection, or None."""
     for sample in evidence.members:
         if sample.pod == target.pod and sample.start >= evidence.injected_at and sample.view is None:
@@ -120,7 +120,7 @@ def unresponsive_since(target: Target, evidence: Evidence) -> float | None:
     return None
 
 
-def left_group_at(target: Target, evidence: Evidence) -> float | None:
+def left_group_at(target: FaultTarget, evidence: Evidence) -> float | None:
     """Return when the target first stopped being ONLINE in the majority's view, or None."""
     for snapshot in evidence.snapshots:
         members = snapshot.topology.members
@@ -131,7 +131,7 @@ def left_group_at(target: Target, evidence: Evidence) -> float | None:
     return None
 
 
-def quorum_loss(target: Target, evidence: Evidence) -> Proof | None:
+def quorum_loss(target: FaultTarget, evidence: Evidence) -> Proof | None:
     """Return proof that the group lost quorum, or None.
 
     Every surviving member must report the loss, because a single member's view may be outdated. If no member survived,
@@ -153,7 +153,7 @@ def quorum_loss(target: Target, evidence: Evidence) -> Proof | None:
     return None
 
 
-def new_primary(target: Target, evidence: Evidence) -> GroupSnapshot | None:
+def new_primary(target: FaultTarget, evidence: Evidence) -> GroupSnapshot | None:
     """Return the first snapshot after the fault that shows a new primary, or None.
 
     If the fault removed quorum, the old primary also counts as new once it is the primary again.
@@ -173,7 +173,7 @@ def new_primary(target: Target, evidence: Evidence) -> GroupSnapshot | None:
     return None
 
 
-def new_primary_writable(target: Target, evidence: Evidence) -> float | None:
+def new_primary_writable(target: FaultTarget, evidence: Evidence) -> float | None:
     """Return when the new primary was first observed to be writable after its election, or None."""
     elected = new_primary(target, evidence)
     if elected is None or elected.topology.primary is None:
@@ -185,12 +185,12 @@ def new_primary_writable(target: Target, evidence: Evidence) -> float | None:
     return None
 
 
-def target_pod_replaced(target: Target, evidence: Evidence) -> Proof | None:
+def target_pod_replaced(target: FaultTarget, evidence: Evidence) -> Proof | None:
     """Return proof that the target's pod was replaced or deleted, or None."""
     return pod_replaced(target.initial_pod, evidence)
 
 
-def deleted_server_ended(target: Target, evidence: Evidence) -> Proof | None:
+def deleted_server_ended(target: FaultTarget, evidence: Evidence) -> Proof | None:
     """Return proof that the target's pod was deleted and has stopped. A finalizer can keep it for minutes."""
     terminating = replace(evidence, pods=[sample for sample in evidence.pods if sample.deleting])
     return target_pod_replaced(target, evidence) or container_replaced(
@@ -208,7 +208,7 @@ def pod_replaced(before: PodSample, evidence: Evidence) -> Proof | None:
     return None
 
 
-def process_replaced(target: Target, evidence: Evidence) -> Proof | None:
+def process_replaced(target: FaultTarget, evidence: Evidence) -> Proof | None:
     """Return proof that mysqld was restarted or that its container terminated, or None.
 
     A container that crashed recently is not restarted immediately because of the back-off, so termination alone is also
@@ -252,7 +252,7 @@ def container_replaced(before: PodSample, name: str, evidence: Evidence) -> Proo
     return None
 
 
-def router_recovered(target: Target, evidence: Evidence) -> PodSample | None:
+def router_recovered(target: FaultTarget, evidence: Evidence) -> PodSample | None:
     """Return the first sample in which the target Router is ready again, in a new container or a new pod.
 
     An evicted Router pod is recreated under a new name, whereas a server pod keeps its name.
@@ -269,7 +269,7 @@ def _restarted(before: PodSample | None, current: PodSample) -> bool:
     return before is not None and current.pod == before.pod and current.container != before.container
 
 
-def outage_proof(target: Target, evidence: Evidence) -> Proof | None:
+def outage_proof(target: FaultTarget, evidence: Evidence) -> Proof | None:
     """Return proof that an outage took effect, or None if there is none yet."""
     quorum_proof = quorum_loss(target, evidence)
     process_proofs = [process_replaced(member, evidence) for member in target.all_targets]

@@ -13,7 +13,7 @@ from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.activity.administrators import administrator_refusals
 from steps.cluster.state.topology import Member, Topology, read_topology
 from steps.core.errors import StepError
-from steps.drills.faults.evidence import Evidence, Proof, ServerProcess, Target
+from steps.drills.faults.evidence import Evidence, FaultTarget, Proof, ServerProcess
 from steps.drills.faults.samples import PodSample
 
 KILL = 'if [ "$pid" = 1 ]; then kill -6 1; else kill -9 "$pid"; fi'
@@ -68,15 +68,15 @@ class Fault:
         """Return the fault-specific reasons why the group's current state does not allow the injection."""
         return [] if topology.secondaries else ["there is no ONLINE secondary that could become primary"]
 
-    def target_preconditions(self, target: Target) -> list[str]:
+    def target_preconditions(self, target: FaultTarget) -> list[str]:
         """Return the reasons why the fault cannot be injected into this target. Called before any change is made."""
         return []
 
-    def cluster_preconditions(self, context: FaultContext, target: Target) -> list[str]:
+    def cluster_preconditions(self, context: FaultContext, target: FaultTarget) -> list[str]:
         """Return the reasons why the Kubernetes cluster does not support this fault. Called before any change."""
         return []
 
-    def describe(self, target: Target) -> str:
+    def describe(self, target: FaultTarget) -> str:
         """Describe the planned injection for the dry run and the report."""
         raise NotImplementedError
 
@@ -92,15 +92,15 @@ class Fault:
         """Return the number of members that the fault temporarily removes."""
         return 1 if self.removes_member else 0
 
-    def injection_timeout(self, target: Target) -> float:
+    def injection_timeout(self, target: FaultTarget) -> float:
         """Return the timeout for the injection itself, in seconds. It is added to the recovery timeout."""
         return 0.0
 
-    def termination_seconds(self, target: Target) -> float:
+    def termination_seconds(self, target: FaultTarget) -> float:
         """Return the number of seconds that the target may take to terminate before it can restart."""
         return 0.0
 
-    def detection_timeout(self, target: Target) -> float:
+    def detection_timeout(self, target: FaultTarget) -> float:
         """Return how many seconds to wait after the injection for proof that the fault took effect."""
         return 30.0
 
@@ -116,11 +116,11 @@ class Fault:
         """Return the Router to target, or None if the fault does not target a Router."""
         return None
 
-    def inject(self, context: FaultContext, target: Target) -> str | None:
+    def inject(self, context: FaultContext, target: FaultTarget) -> str | None:
         """Inject the fault, and return a description of any observed effect that the samples cannot show."""
         raise NotImplementedError
 
-    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+    def proof(self, target: FaultTarget, evidence: Evidence) -> Proof | None:
         """Return proof that the fault took effect, or None if there is none yet."""
         raise NotImplementedError
 
@@ -131,14 +131,14 @@ class Fault:
         """Return a record for each pod that the fault evicted. The drill's report lists these records."""
         return []
 
-    def has_recovered(self, target: Target, evidence: Evidence) -> bool:
+    def has_recovered(self, target: FaultTarget, evidence: Evidence) -> bool:
         """Return whether the target has recovered. The drill separately checks the group's state and the writes."""
         return True
 
-    def stop(self, context: FaultContext, target: Target) -> None:
+    def stop(self, context: FaultContext, target: FaultTarget) -> None:
         """End a fault that has a duration, after `hold-seconds` or when the drill ends. Must be idempotent."""
 
-    def verify_ended(self, context: FaultContext, target: Target) -> str:
+    def verify_ended(self, context: FaultContext, target: FaultTarget) -> str:
         """Verify that the fault has ended, and return the evidence for the report. Called after `stop` and `undo`.
 
         Raises:
@@ -156,13 +156,13 @@ class Fault:
         return []
 
 
-def pid_file(context: FaultContext, target: Target) -> str:
+def pid_file(context: FaultContext, target: FaultTarget) -> str:
     """Query a server for the path of its pid file."""
     with session(target.initial_pod.address, SERVER_PORT, context.credentials, what=target.pod) as connection:
         return str(query(connection, "SELECT @@pid_file")[0][0])
 
 
-def signal_server(context: FaultContext, target: Target, script: str, *, file: str = "") -> None:
+def signal_server(context: FaultContext, target: FaultTarget, script: str, *, file: str = "") -> None:
     """Run a shell command in a member's container, with the process ID of mysqld in `$pid`.
 
     Args:

@@ -14,7 +14,7 @@ from typing import Any
 from steps.clients.mysql.connection import query
 from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError
-from steps.drills.faults.evidence import Evidence, Proof, ServerProcess, Target, unresponsive_since
+from steps.drills.faults.evidence import Evidence, FaultTarget, Proof, ServerProcess, unresponsive_since
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.samples import pod_sample
 
@@ -66,7 +66,7 @@ class Freeze(Fault):
         pid, started = _run(context, primary.pod, _IDENTIFY % shlex.quote(pid_file)).split()
         return ServerProcess(int(pid), int(started))
 
-    def target_preconditions(self, target: Target) -> list[str]:
+    def target_preconditions(self, target: FaultTarget) -> list[str]:
         """Refuse if mysqld is PID 1 in its container, because it cannot be suspended then."""
         if target.process is None or target.process.pid != 1:
             return []
@@ -79,13 +79,13 @@ class Freeze(Fault):
             )
         ]
 
-    def describe(self, target: Target) -> str:
+    def describe(self, target: FaultTarget) -> str:
         return (
             f"suspend mysqld in container mysql of {target.pod} with kill -STOP, and resume it with kill -CONT "
             "after hold-seconds"
         )
 
-    def inject(self, context: FaultContext, target: Target) -> str | None:
+    def inject(self, context: FaultContext, target: FaultTarget) -> str | None:
         """Suspend mysqld and verify that it is stopped."""
         assert target.process is not None
         state = _signal(context, target.pod, target.process, "STOP")
@@ -93,7 +93,7 @@ class Freeze(Fault):
             raise StepError(f"mysqld in {target.pod} did not stop: its state is {state[-1]}, expected {STOPPED}")
         return f"process {target.process.pid} (mysqld) of {target.pod} is in state {STOPPED} (stopped)"
 
-    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+    def proof(self, target: FaultTarget, evidence: Evidence) -> Proof | None:
         """Return proof of the fault once the process is stopped and the server no longer responds."""
         unresponsive_at = unresponsive_since(target, evidence)
         if not evidence.injector_evidence or unresponsive_at is None:
@@ -102,12 +102,12 @@ class Freeze(Fault):
         first, last = sorted((unresponsive_at, evidence.injector_evidence_at))
         return Proof(first, last, f"{evidence.injector_evidence} and no longer responds")
 
-    def stop(self, context: FaultContext, target: Target) -> None:
+    def stop(self, context: FaultContext, target: FaultTarget) -> None:
         """Resume mysqld and verify that it is running."""
         assert target.process is not None
         _resume(context, target.pod, target.initial_pod.uid, target.initial_pod.container, target.process)
 
-    def verify_ended(self, context: FaultContext, target: Target) -> str:
+    def verify_ended(self, context: FaultContext, target: FaultTarget) -> str:
         """Verify that mysqld is running again or has exited."""
         assert target.process is not None
         process, pod = target.process, target.pod

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError
 from steps.core.threads import map_in_threads
-from steps.drills.faults.evidence import Evidence, Proof, Target, outage_proof
+from steps.drills.faults.evidence import Evidence, FaultTarget, Proof, outage_proof
 from steps.drills.faults.fault import KILL, Fault, FaultContext, pid_file, signal_server
 
 
@@ -42,18 +42,18 @@ class Outage(Fault):
     def other_members(self, topology: Topology) -> Sequence[Member]:
         return self.killed_members(topology)[1:]
 
-    def describe(self, target: Target) -> str:
+    def describe(self, target: FaultTarget) -> str:
         pods = ", ".join(member.pod for member in target.all_targets)
         return (
             f"kill mysqld in container mysql of {pods} simultaneously with kill -9 (SIGABRT if it is PID 1); "
             f"{self.meaning}"
         )
 
-    def detection_timeout(self, target: Target) -> float:
+    def detection_timeout(self, target: FaultTarget) -> float:
         """Return a timeout that is long enough for all processes to exit and for the group to detect the failures."""
         return 60.0
 
-    def inject(self, context: FaultContext, target: Target) -> str | None:
+    def inject(self, context: FaultContext, target: FaultTarget) -> str | None:
         """Kill all target servers at once from inside their containers, and report how far apart the kills were.
 
         Raises:
@@ -62,7 +62,7 @@ class Outage(Fault):
         pid_files = {member.pod: pid_file(context, member) for member in target.all_targets}
         barrier = threading.Barrier(len(target.all_targets))
 
-        def kill(member: Target) -> float | str:
+        def kill(member: FaultTarget) -> float | str:
             barrier.wait(10.0)
             try:
                 signal_server(context, member, KILL, file=pid_files[member.pod])
@@ -76,7 +76,7 @@ class Outage(Fault):
         kill_times = [outcome for outcome in outcomes if isinstance(outcome, float)]
         return f"{len(outcomes)} servers were killed within {max(kill_times) - min(kill_times):.2f} s"
 
-    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+    def proof(self, target: FaultTarget, evidence: Evidence) -> Proof | None:
         """Return proof of the fault once every killed process has exited and the group has lost quorum."""
         return outage_proof(target, evidence)
 

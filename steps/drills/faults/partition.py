@@ -26,8 +26,8 @@ from steps.core.errors import StepError
 from steps.core.polling import poll
 from steps.drills.faults.evidence import (
     Evidence,
+    FaultTarget,
     Proof,
-    Target,
     left_group_at,
     process_replaced,
     target_pod_replaced,
@@ -61,7 +61,7 @@ class Partition(Fault):
     def __init__(self) -> None:
         self._interrupted = threading.Event()
 
-    def cluster_preconditions(self, context: FaultContext, target: Target) -> list[str]:
+    def cluster_preconditions(self, context: FaultContext, target: FaultTarget) -> list[str]:
         """Refuse if the run cannot manage NetworkPolicies, or if a policy would not isolate the pod."""
         reasons = []
         kube = context.kube
@@ -84,14 +84,14 @@ class Partition(Fault):
             )
         return reasons
 
-    def describe(self, target: Target) -> str:
+    def describe(self, target: FaultTarget) -> str:
         return (
             f"block all traffic to and from {target.pod} with a NetworkPolicy, and delete the policy after "
             "hold-seconds (the drill is INVALID unless the network plugin also enforces it on established "
             "connections)"
         )
 
-    def inject(self, context: FaultContext, target: Target) -> str | None:
+    def inject(self, context: FaultContext, target: FaultTarget) -> str | None:
         """Create the NetworkPolicy, and verify that the server accepts no new connection."""
         self._interrupted.clear()
         manifest = policy(context, target.pod)
@@ -113,11 +113,11 @@ class Partition(Fault):
         """Stop waiting for the NetworkPolicy to be enforced."""
         self._interrupted.set()
 
-    def detection_timeout(self, target: Target) -> float:
+    def detection_timeout(self, target: FaultTarget) -> float:
         """Return how long to wait for the group to detect the unreachable member, which normally takes five seconds."""
         return 30.0
 
-    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+    def proof(self, target: FaultTarget, evidence: Evidence) -> Proof | None:
         """Return proof of the partition once the server is unresponsive and the majority no longer sees it as ONLINE.
 
         There is no proof if the pod or the process was replaced, because a restart causes the same symptoms.
@@ -136,10 +136,10 @@ class Partition(Fault):
             f"the majority reports it as {state}",
         )
 
-    def stop(self, context: FaultContext, target: Target) -> None:
+    def stop(self, context: FaultContext, target: FaultTarget) -> None:
         remove(context.kube, context.run)
 
-    def verify_ended(self, context: FaultContext, target: Target) -> str:
+    def verify_ended(self, context: FaultContext, target: FaultTarget) -> str:
         """Verify that the NetworkPolicy is deleted, and that the server is reachable again."""
         if remaining := policies_of_run(context.kube, context.run):
             raise StepError(f"NetworkPolicy {remaining[0]} still exists")
@@ -235,7 +235,7 @@ def is_reachable(address: str, *, refused: bool = False) -> bool:
         return False
 
 
-def state_at(target: Target, evidence: Evidence, at: float) -> str:
+def state_at(target: FaultTarget, evidence: Evidence, at: float) -> str:
     """Return the first state other than ONLINE that the majority reported for the target, from the time `at` on."""
     for snapshot in evidence.snapshots:
         if snapshot.at >= at and snapshot.topology.members:

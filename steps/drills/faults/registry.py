@@ -9,8 +9,8 @@ from __future__ import annotations
 from steps.cluster.state.topology import Topology
 from steps.drills.faults.evidence import (
     Evidence,
+    FaultTarget,
     Proof,
-    Target,
     deleted_server_ended,
     first_effect,
     left_group_at,
@@ -33,18 +33,18 @@ class Switchover(Fault):
     impact = "Writes pause for about a second, and the primary's clients must reconnect."
     removes_member = False
 
-    def describe(self, target: Target) -> str:
+    def describe(self, target: FaultTarget) -> str:
         return f"switch the primary from {target.pod} to {target.preferred_pod}; no server stops"
 
     def preferred_primary(self, context: FaultContext, topology: Topology) -> str:
         """Return the ID of the ONLINE secondary that switch-primary would rank highest."""
         return choose_successor(context, topology).id
 
-    def inject(self, context: FaultContext, target: Target) -> None:
+    def inject(self, context: FaultContext, target: FaultTarget) -> None:
         """Switch the primary, after the wait for its sessions."""
         switch_over(context, target)
 
-    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+    def proof(self, target: FaultTarget, evidence: Evidence) -> Proof | None:
         """Return proof of the switchover once the majority reports a different primary."""
         snapshot = new_primary(target, evidence)
         if snapshot is None or snapshot.topology.primary is None:
@@ -56,11 +56,11 @@ class Switchover(Fault):
 class _GracefulShutdown(Fault):
     """A fault that gives the server its pod's grace period to shut down."""
 
-    def termination_seconds(self, target: Target) -> float:
+    def termination_seconds(self, target: FaultTarget) -> float:
         """Return the pod's grace period, which includes the time of its preStop hook."""
         return float(target.grace_seconds)
 
-    def detection_timeout(self, target: Target) -> float:
+    def detection_timeout(self, target: FaultTarget) -> float:
         """Return the pod's grace period plus a margin, because the server must stop before it is replaced."""
         return self.termination_seconds(target) + 30.0
 
@@ -71,17 +71,17 @@ class DeletePod(_GracefulShutdown):
     name = "delete-pod"
     event = "the primary's pod was deleted"
 
-    def cluster_preconditions(self, context: FaultContext, target: Target) -> list[str]:
+    def cluster_preconditions(self, context: FaultContext, target: FaultTarget) -> list[str]:
         return context.administrator_refusals()
 
-    def describe(self, target: Target) -> str:
+    def describe(self, target: FaultTarget) -> str:
         return f"delete pod {target.pod} through the API with its own grace period of {target.grace_seconds} s"
 
-    def inject(self, context: FaultContext, target: Target) -> None:
+    def inject(self, context: FaultContext, target: FaultTarget) -> None:
         """Delete the pod by its UID, so that a replacement with the same name is not deleted."""
         context.kube.delete("pods", target.pod, uid=target.initial_pod.uid)
 
-    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+    def proof(self, target: FaultTarget, evidence: Evidence) -> Proof | None:
         """Return proof of the fault once the deleted pod has stopped and the member has left the group."""
         return _require_group_exit(target, evidence, deleted_server_ended(target, evidence))
 
@@ -89,7 +89,7 @@ class DeletePod(_GracefulShutdown):
 class _ServerExit(Fault):
     """A fault that ends the mysqld process but keeps its pod."""
 
-    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+    def proof(self, target: FaultTarget, evidence: Evidence) -> Proof | None:
         """Return proof of the fault once mysqld has exited or restarted and the member has left the group."""
         return _require_group_exit(target, evidence, process_replaced(target, evidence))
 
@@ -100,10 +100,10 @@ class Crash(_ServerExit):
     name = "crash"
     event = "the primary's mysqld was killed"
 
-    def describe(self, target: Target) -> str:
+    def describe(self, target: FaultTarget) -> str:
         return f"kill -9 of mysqld in container mysql of {target.pod} (SIGABRT if it is process 1)"
 
-    def inject(self, context: FaultContext, target: Target) -> None:
+    def inject(self, context: FaultContext, target: FaultTarget) -> None:
         """Kill mysqld from inside its container."""
         signal_server(context, target, KILL)
 
@@ -114,15 +114,15 @@ class RestartContainer(_GracefulShutdown, _ServerExit):
     name = "restart-container"
     event = "the primary's container was restarted"
 
-    def describe(self, target: Target) -> str:
+    def describe(self, target: FaultTarget) -> str:
         return f"kill -15 of mysqld in container mysql of {target.pod}, which shuts it down and restarts the container"
 
-    def inject(self, context: FaultContext, target: Target) -> None:
+    def inject(self, context: FaultContext, target: FaultTarget) -> None:
         """Send SIGTERM to mysqld. This works even if mysqld is PID 1, because mysqld has a handler for the signal."""
         signal_server(context, target, 'kill -15 "$pid"')
 
 
-def _require_group_exit(target: Target, evidence: Evidence, replacement: Proof | None) -> Proof | None:
+def _require_group_exit(target: FaultTarget, evidence: Evidence, replacement: Proof | None) -> Proof | None:
     """Return proof that the target terminated and left the group, or None until both have happened.
 
     `replacement` is the proof that the target's pod or process terminated or was replaced.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError
-from steps.drills.faults.evidence import Evidence, Proof, Target, container_replaced, router_recovered
+from steps.drills.faults.evidence import Evidence, FaultTarget, Proof, container_replaced, router_recovered
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.samples import ROUTER_CONTAINER, PodSample, pod_sample
 
@@ -41,17 +41,17 @@ class RouterKill(Fault):
         samples = [pod_sample(0.0, pod, ROUTER_CONTAINER) for pod in context.kube.routers(context.cluster)]
         return next((sample for sample in sorted(samples, key=lambda sample: sample.pod) if sample.ready), None)
 
-    def target_preconditions(self, target: Target) -> list[str]:
+    def target_preconditions(self, target: FaultTarget) -> list[str]:
         return [] if target.router is not None else ["there is no ready Router to kill"]
 
-    def describe(self, target: Target) -> str:
+    def describe(self, target: FaultTarget) -> str:
         assert target.router is not None
         return (
             f"kill mysqlrouter in container {ROUTER_CONTAINER} of {target.router.pod} with kill -9 (SIGABRT if it is "
             "PID 1); the servers and the clients of other Routers are not affected"
         )
 
-    def inject(self, context: FaultContext, target: Target) -> str | None:
+    def inject(self, context: FaultContext, target: FaultTarget) -> str | None:
         """Kill the Router from inside its container.
 
         If the Router is PID 1, the kernel ignores SIGKILL, so the script sends SIGABRT, for which the Router has a
@@ -66,10 +66,10 @@ class RouterKill(Fault):
             )
         return None
 
-    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+    def proof(self, target: FaultTarget, evidence: Evidence) -> Proof | None:
         """Return proof of the fault once the Router's container has restarted or terminated."""
         return container_replaced(target.router, ROUTER_CONTAINER, evidence) if target.router else None
 
-    def has_recovered(self, target: Target, evidence: Evidence) -> bool:
+    def has_recovered(self, target: FaultTarget, evidence: Evidence) -> bool:
         """Return whether the Router is ready again in a new container."""
         return router_recovered(target, evidence) is not None

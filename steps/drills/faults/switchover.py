@@ -12,7 +12,7 @@ from steps.cluster.operations.switching.review import review_switch
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.topology import Member, Topology, read_topology
 from steps.core.errors import Refused
-from steps.drills.faults.evidence import Target
+from steps.drills.faults.evidence import FaultTarget
 from steps.drills.faults.fault import FaultContext
 
 
@@ -34,7 +34,7 @@ def session_warnings(context: FaultContext, topology: Topology, rules: SwitchRul
     return list(review.warnings)
 
 
-def switch_over(context: FaultContext, target: Target, excluded: Collection[str] = ()) -> Member:
+def switch_over(context: FaultContext, target: FaultTarget, excluded: Collection[str] = ()) -> Member:
     """Promote the preferred member, or the next best one whose pod is not `excluded`. Return the new primary."""
     topology = read_topology(context.kube, context.cluster, credentials=context.credentials)
     if topology.primary is None or topology.primary.id != target.old_primary:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from steps.cluster.state.topology import UNREACHABLE
-from steps.drills.faults.evidence import Evidence, Proof, Target, new_primary, quorum_loss, router_recovered
+from steps.drills.faults.evidence import Evidence, FaultTarget, Proof, new_primary, quorum_loss, router_recovered
 from steps.drills.faults.samples import GroupSnapshot
 from steps.drills.workload.attempts import Attempt
 
@@ -118,7 +118,7 @@ _ORDER = ("injected", *PHASE_TITLES)
 
 
 def timeline(
-    target: Target,
+    target: FaultTarget,
     evidence: Evidence,
     proof: Proof | None,
     attempts: Iterable[Sequence[Attempt]],
@@ -237,7 +237,7 @@ def _whole_from(snapshots: Sequence[GroupSnapshot], since: float | None) -> floa
 
 
 def _client_event_times(
-    attempts: Iterable[Sequence[Attempt]], injected: float, target: Target, elected_primary: str
+    attempts: Iterable[Sequence[Attempt]], injected: float, target: FaultTarget, elected_primary: str
 ) -> tuple[float | None, float | None]:
     """Return when a client first connected to the new primary, and when that primary first acknowledged a write."""
     routed, written = [], []

@@ -8,7 +8,16 @@ from dataclasses import replace
 from steps.clients.mysql.gtid import with_uuids
 from steps.cluster.model.unconfigured import ADDED
 from steps.cluster.operations.repair import fence
-from steps.cluster.operations.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan, replaced, unfenced
+from steps.cluster.operations.repair.plan import (
+    Action,
+    Kind,
+    Outsider,
+    RepairPlan,
+    Request,
+    make_plan,
+    replaced,
+    unfenced,
+)
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.operations.switching.rules import UNCOMPARED
 from steps.cluster.state.facts.outage import OVERDUE_MINUTES
@@ -24,7 +33,9 @@ def is_futile(action: Action, to_rebuild: Container[str | None]) -> bool:
     return action.kind in (Kind.REJOIN, Kind.WAIT) and action.pod in to_rebuild
 
 
-def repair_advice(survey: Survey, request: Request, plan: Plan, resources: Resources, namespace: str) -> list[Advice]:
+def repair_advice(
+    survey: Survey, request: Request, plan: RepairPlan, resources: Resources, namespace: str
+) -> list[Advice]:
     """Return the ways to a running group, or nothing if `plan` has nothing to do."""
     if fence.is_fenced(survey) and not request.lifts_fence:
         request = replace(request, lifts_fence=True)
@@ -32,7 +43,9 @@ def repair_advice(survey: Survey, request: Request, plan: Plan, resources: Resou
     return _ways_to_repair(survey, request, plan, resources, namespace)
 
 
-def _ways_to_repair(survey: Survey, request: Request, plan: Plan, resources: Resources, namespace: str) -> list[Advice]:
+def _ways_to_repair(
+    survey: Survey, request: Request, plan: RepairPlan, resources: Resources, namespace: str
+) -> list[Advice]:
     if not plan.refusals:
         is_stuck = any(status.rejects_members for status in survey.servers.values())
         return [run_advice(survey, request, plan, namespace)] if plan.actions or is_stuck else []
@@ -59,7 +72,7 @@ def _ways_to_repair(survey: Survey, request: Request, plan: Plan, resources: Res
     return first + [replace(each, reason=cause + each.reason) for _, each in sorted(options, key=lambda pair: pair[0])]
 
 
-def _is_disputable(survey: Survey, request: Request, plan: Plan) -> bool:
+def _is_disputable(survey: Survey, request: Request, plan: RepairPlan) -> bool:
     """Return whether a choice of the source spreads errant transactions, or discards any that a group committed."""
     if not request.winner:
         return False
@@ -68,7 +81,7 @@ def _is_disputable(survey: Survey, request: Request, plan: Plan) -> bool:
     return bool(discards or plan.spreads or survey.diverged or survey.groups)
 
 
-def run_advice(survey: Survey, request: Request, plan: Plan, namespace: str) -> Advice:
+def run_advice(survey: Survey, request: Request, plan: RepairPlan, namespace: str) -> Advice:
     """Return the advice to carry out a plan that has no refusals."""
     losses = () if plan.is_running else plan.losses
     # The text of an action can quote a setting, which must not be sent to chat.
@@ -104,7 +117,7 @@ def run_advice(survey: Survey, request: Request, plan: Plan, namespace: str) -> 
     return manual(f"{action} until it has restarted. Then run:\n{command}", advice.reason, advice.risk)
 
 
-def outsider_advice(survey: Survey, plan: Plan, resources: Resources, namespace: str) -> list[Advice]:
+def outsider_advice(survey: Survey, plan: RepairPlan, resources: Resources, namespace: str) -> list[Advice]:
     """Return the advice for the first server that a repair cannot bring into the running group."""
     for each in plan.outsiders:
         status, reason = survey.servers.get(each.pod), f"{each.pod} is not in the group: {each.reason}."
@@ -136,7 +149,7 @@ def outsider_advice(survey: Survey, plan: Plan, resources: Resources, namespace:
 
 
 def with_completion(
-    advice: list[Advice], completion: Sequence[Advice], recorded: Mapping[str, str], survey: Survey, plan: Plan
+    advice: list[Advice], completion: Sequence[Advice], recorded: Mapping[str, str], survey: Survey, plan: RepairPlan
 ) -> list[Advice]:
     """Correct `outsider_advice` if its server was added but has never joined, so that a rebuild cannot help.
 

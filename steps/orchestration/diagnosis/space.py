@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from steps.backups.purging.plan import KEEP_SECONDS
-from steps.backups.purging.survey import Survey, survey
+from steps.backups.purging.survey import BinlogUsage, survey
 from steps.clients.kube.quantities import format_size
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.health.storage import DISK_HIGH, resize_advice
@@ -34,12 +34,12 @@ def with_remedies(kube: Kube, cluster: Cluster, credentials: Credentials, volume
     return result
 
 
-def remedy(cluster: str, volume: Volume, state: Survey, namespace: str) -> str:
+def remedy(cluster: str, volume: Volume, state: BinlogUsage, namespace: str) -> str:
     """Return `space_advice` as text."""
     return " ".join(f"{each.reason} `{each.command(namespace)}`" for each in space_advice(cluster, volume, state))
 
 
-def space_advice(cluster: str, volume: Volume, state: Survey) -> list[Advice]:
+def space_advice(cluster: str, volume: Volume, state: BinlogUsage) -> list[Advice]:
     """Return what brings a volume below the warning threshold, or nothing if it is below it."""
     if volume.fullest < DISK_HIGH:
         return []

@@ -52,7 +52,7 @@ def decrypt_backup(backup: str, to: str, parallel: int) -> DecryptBackupOutputs:
     with closing(Bucket.from_environment(connections=2 * parallel + 2)) as bucket:
         source = S3Source(bucket, backup_prefix(backup))
         in_folder = to.startswith(("/", "./"))
-        target: Target = FolderTarget(Path(to)) if in_folder else PrefixTarget(bucket, to.strip("/") + "/")
+        target: PlainCopy = FolderTarget(Path(to)) if in_folder else PrefixTarget(bucket, to.strip("/") + "/")
         manifest = decrypt_files(source, target, parallel)
     return DecryptBackupOutputs(target.place, len(manifest.files) + 1, manifest.size)
 
@@ -69,7 +69,7 @@ class Sink(Protocol):
         ...
 
 
-class Target(Protocol):
+class PlainCopy(Protocol):
     """A destination for decrypted files."""
 
     place: str
@@ -131,7 +131,7 @@ class _File:
             self.path.unlink()
 
 
-def decrypt_files(source: Source, target: Target, parallel: int = 4) -> Manifest:
+def decrypt_files(source: Source, target: PlainCopy, parallel: int = 4) -> Manifest:
     """Write a decrypted copy of a dump, and return the manifest of the copy.
 
     The completion markers are written last, so that an interrupted copy is not mistaken for a complete one.
@@ -166,7 +166,7 @@ def decrypt_files(source: Source, target: Target, parallel: int = 4) -> Manifest
     return plain
 
 
-def _copy(source: Source, target: Target, name: str, file: File) -> File:
+def _copy(source: Source, target: PlainCopy, name: str, file: File) -> File:
     stream, size, sha256 = source.open(name), 0, hashlib.sha256()
 
     def fill(write: Callable[[bytes], object]) -> None:
@@ -183,7 +183,7 @@ def _copy(source: Source, target: Target, name: str, file: File) -> File:
     return replace(file, size=size, sha256=sha256.hexdigest())
 
 
-def _write(target: Target, name: str, fill: Callable[[Callable[[bytes], object]], object]) -> None:
+def _write(target: PlainCopy, name: str, fill: Callable[[Callable[[bytes], object]], object]) -> None:
     sink = target.file(name)
     try:
         fill(sink.write)

@@ -53,7 +53,7 @@ class Policy:
 
 
 @dataclass(frozen=True)
-class Survey:
+class BucketDifference:
     """The difference between the two buckets.
 
     Attributes:
@@ -97,7 +97,7 @@ class Mirror:
         sides = self.sides
         self.backups = read_catalog(sides.mirror, leftovers=False, installation="").of(sides.cluster, sides.namespace)
 
-    def _read_survey(self) -> Survey:
+    def _read_survey(self) -> BucketDifference:
         sides = self.sides
         source = read_catalog(sides.source, leftovers=False)
         wanted = [each for each in source.of(sides.cluster, sides.namespace) if not each.foreign]
@@ -119,7 +119,9 @@ class Mirror:
             not_found = _nothing_to_copy(sides, source)
         missing = [each for each in wanted if each.name not in known]
         left_out = pruned | {name.rpartition("/")[2] for name in foreign}
-        return Survey(self._checked_record(wanted), list(in_copy_order(missing)), left_out, problems, not_found, keeps)
+        return BucketDifference(
+            self._checked_record(wanted), list(in_copy_order(missing)), left_out, problems, not_found, keeps
+        )
 
     def _checked_record(self, wanted: Sequence[Backup]) -> MirrorRecord:
         """Return the record with this run's parameters. The first backups decide which installation is mirrored."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import click
 
 from steps.backups.purging.plan import ACCEPTABLE, MemberPlan
-from steps.backups.purging.survey import Survey, survey
+from steps.backups.purging.survey import BinlogUsage, survey
 from steps.clients.kube.quantities import amount
 from steps.cluster.health.storage import resize_advice
 from steps.cluster.model import options as shared
@@ -68,7 +68,7 @@ class _Found:
 
     accepted: Collection[str]
     keep_seconds: int
-    state: Survey
+    state: BinlogUsage
     plans: Mapping[str, MemberPlan]
     text: str
 
@@ -159,13 +159,13 @@ def purge_binlogs(options: PurgeBinlogsOptions) -> PurgeBinlogsOutputs:
     return PurgeBinlogs(options).run()
 
 
-def survey_cluster(kube: Kube, cluster: str) -> Survey:
+def survey_cluster(kube: Kube, cluster: str) -> BinlogUsage:
     # An unreadable entry in the ConfigMap tiphys-clusters is an error, because it might turn archiving on.
     resource = with_declared(kube, kube.cluster(cluster), strict=True)
     return survey(kube, resource, find_login(kube, resource).credentials)
 
 
-def _refusal(state: Survey) -> str:
+def _refusal(state: BinlogUsage) -> str:
     if state.archive_error:
         return (
             f"archiving is on, but the archive cannot be read ({state.archive_error}). Restore access to it. "
@@ -186,7 +186,7 @@ def _purge_all(purges: Mapping[str, Purge], plans: Mapping[str, MemberPlan], dea
     map_in_threads(run, purges)
 
 
-def describe(state: Survey, plans: Mapping[str, MemberPlan], accepted: Collection[str]) -> list[str]:
+def describe(state: BinlogUsage, plans: Mapping[str, MemberPlan], accepted: Collection[str]) -> list[str]:
     """Return the lines of the plan."""
     lines = []
     for member in state.members:

@@ -87,7 +87,7 @@ replace_option = option(
 
 
 @dataclass(frozen=True, kw_only=True)
-class _Target(LocationOptions, RecoveryOptions, RunOptions):
+class _SharedOptions(LocationOptions, RecoveryOptions, RunOptions):
     accept: str | None = option_field(accept_option)
 
     def target(self) -> RecoveryTarget:
@@ -110,7 +110,7 @@ class _Tables(RunOptions):
 
 
 @dataclass(frozen=True, kw_only=True)
-class RecoverPreflightOptions(_Target, _Tables):
+class RecoverPreflightOptions(_SharedOptions, _Tables):
     """The order of the base classes puts `tables` before the target in the template's form."""
 
     backup: str = option_field(
@@ -123,7 +123,7 @@ class RecoverPreflightOptions(_Target, _Tables):
 
 
 @dataclass(frozen=True, kw_only=True)
-class RecoverTableOptions(_Target):
+class RecoverTableOptions(_SharedOptions):
     replace: bool = option_field(replace_option)
     request: str = option_field(required=True, type=ENCODED, help="The `request` output of recover-preflight.")
 
@@ -262,7 +262,9 @@ def conclude(live: Target, transfer: Transfer, restored: RestoreOutputs, replace
     return outputs
 
 
-def _find_plan(kube: Kube, bucket: Bucket, options: _Target, backup: str, target: RecoveryTarget) -> RecoveryPlan:
+def _find_plan(
+    kube: Kube, bucket: Bucket, options: _SharedOptions, backup: str, target: RecoveryTarget
+) -> RecoveryPlan:
     """Plan the recovery.
 
     With `backup=latest`, a dump is preferred to a physical backup, because a dump can be loaded table by table.

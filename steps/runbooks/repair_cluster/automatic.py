@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from steps.cluster.operations.repair.plan import Kind, Plan, Request
+from steps.cluster.operations.repair.plan import Kind, RepairPlan, Request
 from steps.cluster.operations.repair.state import Survey
 from steps.core.text import join_names
 
 
-def restricted(survey: Survey, request: Request, plan: Plan) -> Plan:
+def restricted(survey: Survey, request: Request, plan: RepairPlan) -> RepairPlan:
     """Return the plan without the actions that lift a setting, and with a refusal for each decision that it needs."""
     reasons = []
     if request.accept_unreachable or request.lifts_fence or request.winner or request.fenced:

@@ -13,7 +13,7 @@ from steps.cluster.operations.event_handover import enable_events
 from steps.cluster.operations.repair import actions
 from steps.cluster.operations.repair.failed_rejoin import record_failed_rejoin
 from steps.cluster.operations.repair.lockout import REFUSALS
-from steps.cluster.operations.repair.plan import Action, Kind, Outsider, Plan, Request, make_plan
+from steps.cluster.operations.repair.plan import Action, Kind, Outsider, RepairPlan, Request, make_plan
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.operations.repair.survey import Surveyor
 from steps.cluster.operations.write_check import prove_write
@@ -113,7 +113,7 @@ class Repair:
             return plan.source, self._finish(survey, plan)
         return None
 
-    def _look(self) -> tuple[Survey, Plan]:
+    def _look(self) -> tuple[Survey, RepairPlan]:
         saved = self._held.lock.previous_state
         request = replace(
             self._request,
@@ -127,7 +127,7 @@ class Repair:
             self._held.save({"sole_member": ""})
         return survey, restricted(survey, request, plan) if self._automatic else plan
 
-    def _refuse_unless_settling(self, plan: Plan, seconds: float) -> None:
+    def _refuse_unless_settling(self, plan: RepairPlan, seconds: float) -> None:
         self._since = {"refused": self._since.get("refused", now())}
         has_acted = bool(self._saved("actions"))
         if (plan.may_clear or has_acted) and not self._is_due("refused", seconds):
@@ -137,7 +137,7 @@ class Repair:
         else:
             raise Refused.because(plan.refusals)
 
-    def _is_abandoned(self, action: Action, plan: Plan) -> bool:
+    def _is_abandoned(self, action: Action, plan: RepairPlan) -> bool:
         """Return whether an action has been tried often enough. Raise StepError if the repair depends on it."""
         if self._attempts[action] < ATTEMPTS:
             return False
@@ -169,7 +169,7 @@ class Repair:
                 self._record(survey, plan, action)
                 self._take(survey, action)
 
-    def _record(self, survey: Survey, plan: Plan, action: Action) -> None:
+    def _record(self, survey: Survey, plan: RepairPlan, action: Action) -> None:
         state: dict[str, object] = {"actions": list(dict.fromkeys([*self._saved("actions"), action.text]))}
         if plan.source and not plan.is_running:
             source = survey.servers[plan.source]
@@ -179,7 +179,7 @@ class Repair:
                 state["sole_member"] = source.uuid
         self._held.save(state)
 
-    def _record_losses(self, survey: Survey, plan: Plan) -> None:
+    def _record_losses(self, survey: Survey, plan: RepairPlan) -> None:
         """Store what a restart loses or spreads for the summary, also if the operator carries the restart out."""
         if plan.spreads and not self._saved("spreads"):
             self._held.save({"spreads": list(plan.spreads)})
@@ -189,7 +189,7 @@ class Repair:
                 {"losses": list(dict.fromkeys([*self._saved("losses"), *plan.losses])), "unchecked": unchecked}
             )
 
-    def _record_stranded(self, survey: Survey, plan: Plan) -> None:
+    def _record_stranded(self, survey: Survey, plan: RepairPlan) -> None:
         """Record each abandoned rejoin at once, because the run can still fail before its summary."""
         for action in plan.actions:
             if action.kind is Kind.REJOIN and action.pod not in self._stranded and self._is_abandoned(action, plan):
@@ -210,7 +210,7 @@ class Repair:
             if action.kind is Kind.FORCE:
                 self._request = replace(self._request, may_force=False)
 
-    def _write(self, survey: Survey, plan: Plan) -> str:
+    def _write(self, survey: Survey, plan: RepairPlan) -> str:
         """Write a row as a client would, and return a description of its route."""
         kube, cluster = self._surveyor.kube, survey.cluster
         primary = {plan.source: survey.pods[plan.source].address}
@@ -226,7 +226,7 @@ class Repair:
         self._was_written = True
         return route
 
-    def _finish(self, survey: Survey, plan: Plan) -> str:
+    def _finish(self, survey: Survey, plan: RepairPlan) -> str:
         route = self._write(survey, plan)
         group = survey.groups[0]
         # The new group reuses the GTIDs of lost transactions, so the operator cannot detect that a member has them.
@@ -275,7 +275,7 @@ class Repair:
         self._waiting_for = reason
 
 
-def _must_act_first(plan: Plan) -> bool:
+def _must_act_first(plan: RepairPlan) -> bool:
     """Return whether a write would not reach the primary, or could let a diverged server rejoin."""
     return any(
         action.kind in (Kind.EXCLUDE, Kind.UNLOCK) or (action.kind is Kind.REGISTER and action.pod == plan.source)

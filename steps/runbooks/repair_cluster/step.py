@@ -18,8 +18,7 @@ from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.cluster.operations.repair import fence
-from steps.cluster.operations.repair.plan import Plan as Repairs
-from steps.cluster.operations.repair.plan import Request, make_plan
+from steps.cluster.operations.repair.plan import RepairPlan, Request, make_plan
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.operations.repair.survey import Surveyor
 from steps.cluster.state.events import read_group_events, recorded_events
@@ -123,7 +122,7 @@ class _Found:
     request: Request
     surveyor: Surveyor
     survey: Survey
-    repairs: Repairs
+    repairs: RepairPlan
     archive_note: str
     advice: Sequence[Advice]
 
@@ -190,7 +189,7 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
             seconds=self.seconds + LOCK_MARGIN_SECONDS,
         )
 
-    def _obstacles(self, survey: Survey, repairs: Repairs, resources: Resources) -> list[Finding]:
+    def _obstacles(self, survey: Survey, repairs: RepairPlan, resources: Resources) -> list[Finding]:
         """Return the causes that a repair cannot remove, and because of which it would hang or achieve nothing."""
         if recreated := recreated_cluster(self.kube, self.resource):
             return recreated
@@ -218,7 +217,7 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
         events = [] if refusals else wrapped(self._planned_events(repairs), indent=0)
         return describe_plan(found.survey, repairs, found.archive_note, [*events, *notes])
 
-    def _planned_events(self, repairs: Repairs) -> str:
+    def _planned_events(self, repairs: RepairPlan) -> str:
         if repairs.is_running:
             with suppress(StepError):
                 topology = self._live_group.topology()

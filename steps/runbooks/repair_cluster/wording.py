@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from steps.clients.mysql.gtid import SHOWN_CHARACTERS, describe_gtids
 from steps.cluster.operations.repair.errant import find_errant
-from steps.cluster.operations.repair.plan import Kind, Outsider, Plan, Request
+from steps.cluster.operations.repair.plan import Kind, Outsider, RepairPlan, Request
 from steps.cluster.operations.repair.state import Survey
 from steps.core.text import counted, numbered, wrapped
 from steps.runbooks.repair_cluster.archive import NOT_ENABLED
@@ -18,7 +18,7 @@ _AFTER_FORK = (
 )
 
 
-def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable[str]) -> str:
+def describe_plan(survey: Survey, plan: RepairPlan, archive_note: str, notes: Iterable[str]) -> str:
     """Describe the members, the actions and the possible losses. A refused plan has reasons instead of actions."""
     lines = wrapped(f"{survey.cluster}: {plan.situation}")
     for pod in survey.pods:
@@ -36,7 +36,7 @@ def describe_plan(survey: Survey, plan: Plan, archive_note: str, notes: Iterable
     return "\n".join([*lines, *fork, *describe_outsiders(plan.outsiders), *notes])
 
 
-def scope(survey: Survey, plan: Plan) -> list[str]:
+def scope(survey: Survey, plan: RepairPlan) -> list[str]:
     """Return what an approval covers: the source, each loss without its GTIDs, and the members that are kept out.
 
     The other actions lose no data, and depend on how far the operator has got with its own repair.
@@ -62,7 +62,7 @@ def describe_outsiders(outsiders: Iterable[Outsider]) -> list[str]:
     return [line for each in outsiders for line in wrapped(f"{each.pod} stays out: {each.reason}.")]
 
 
-def _choice(request: Request, plan: Plan) -> list[str]:
+def _choice(request: Request, plan: RepairPlan) -> list[str]:
     """Describe the result of starting from one server."""
     effects = [f"spreads to all members: {each}" for each in plan.spreads]
     return _section(f"With from={request.winner}:", [*effects, *(f"not kept: {each}" for each in plan.losses)])
@@ -94,7 +94,7 @@ def _gtid_lines(survey: Survey, pod: str) -> list[str]:
     ]
 
 
-def _archive(survey: Survey, plan: Plan) -> str:
+def _archive(survey: Survey, plan: RepairPlan) -> str:
     if survey.archived is None or not plan.source:
         return counted(len(survey.archived or ()), "transaction")
     if missing := survey.archived - survey.servers[plan.source].held:
@@ -102,7 +102,7 @@ def _archive(survey: Survey, plan: Plan) -> str:
     return f"has nothing that {plan.source} lacks, but can lag behind"
 
 
-def _fork_warning(survey: Survey, plan: Plan) -> list[str]:
+def _fork_warning(survey: Survey, plan: RepairPlan) -> list[str]:
     """Describe what the end of the binlog history means for a second site, if the repair can cause it."""
     source = survey.servers.get(plan.source)
     loses_archived = source and survey.archived and not source.held.contains(survey.archived)

@@ -20,7 +20,7 @@ from steps.runbooks.resize_storage.sizes import bytes_of, explained
 
 
 @dataclass
-class Plan:
+class ResizePlan:
     """The changes that give a cluster's volumes the size `size`.
 
     Attributes:
@@ -85,9 +85,9 @@ class Plan:
         return lines
 
 
-def make_plan(kube: Kube, cluster: Cluster, size: str) -> Plan:
+def make_plan(kube: Kube, cluster: Cluster, size: str) -> ResizePlan:
     """Plan a resize. The API server checks each change in a dry run, and no MySQL server is contacted."""
-    plan, claims = Plan(cluster, size), read_claims(kube, cluster)
+    plan, claims = ResizePlan(cluster, size), read_claims(kube, cluster)
     if cluster.is_being_deleted:
         plan.refusals.append(f"cluster {cluster.name} is being deleted")
     plan.refusals += shrink_refusals(claims, size)
@@ -129,7 +129,7 @@ def shrink_refusals(claims: list[Claim], size: str) -> list[str]:
     ]
 
 
-def _plan_template(kube: Kube, plan: Plan) -> list[str]:
+def _plan_template(kube: Kube, plan: ResizePlan) -> list[str]:
     """Plan the change of the claim template, and return the reasons why the StatefulSet cannot be replaced."""
     name = plan.cluster.name
     current = kube.find("statefulsets", name)

@@ -31,8 +31,7 @@ from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.resize_storage import stateful_set
 from steps.runbooks.resize_storage.claims import read_claims, request_size, resize_warnings
 from steps.runbooks.resize_storage.growth import Growth
-from steps.runbooks.resize_storage.plan import Plan as ResizePlan
-from steps.runbooks.resize_storage.plan import make_plan, replacement_advice
+from steps.runbooks.resize_storage.plan import ResizePlan, make_plan, replacement_advice
 from steps.runbooks.resize_storage.restarts import Restarts
 from steps.runbooks.resize_storage.runbook import RUNBOOK
 from steps.runbooks.resize_storage.sizes import bytes_of, explained, plain_size

@@ -81,7 +81,7 @@ class _Found:
 
     began: str
     restart_options: RestartOptions
-    restarts: restart_plan.Plan
+    restarts: restart_plan.RestartPlan
     earlier: Sequence[str]
 
 

@@ -44,7 +44,7 @@ class Action:
 
 
 @dataclass(frozen=True)
-class Plan:
+class ScalingPlan:
     """A scaling plan with ordered actions, warnings and reasons to refuse. If it is refused, no action runs."""
 
     actions: tuple[Action, ...]
@@ -79,7 +79,7 @@ class CurrentSize:
     unsound: Mapping[str, str] = field(default_factory=dict)
 
 
-def describe(scale_plan: Plan, *, dry_run: bool) -> str:
+def describe(scale_plan: ScalingPlan, *, dry_run: bool) -> str:
     """Describe the actions of a plan. For a dry run, also include its refusals and warnings."""
     actions = "; ".join(str(action) for action in scale_plan.actions)
     if not dry_run:
@@ -98,7 +98,7 @@ def plan(  # noqa: C901
     *,
     allow_outage: bool = False,
     delete_claims: bool = False,
-) -> Plan:
+) -> ScalingPlan:
     """Plan the actions that scale a cluster to the requested size.
 
     Args:
@@ -159,7 +159,7 @@ def plan(  # noqa: C901
             for name in sorted(earlier.intersection(current.unchecked))
         ]
         actions += [Action("delete-claim", pod=name) for name in sorted(deleted)]
-    return Plan(tuple(actions), tuple(refusals), tuple(warnings))
+    return ScalingPlan(tuple(actions), tuple(refusals), tuple(warnings))
 
 
 def _removal_refusals(current: CurrentSize, target: int, allow_outage: bool) -> list[str]:

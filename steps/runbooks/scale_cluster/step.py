@@ -43,8 +43,7 @@ from steps.core.polling import now
 from steps.core.text import DRY_RUN
 from steps.orchestration.frame.change import Change, Plan
 from steps.runbooks.scale_cluster import removal
-from steps.runbooks.scale_cluster.plan import Action, CurrentSize, describe, plan
-from steps.runbooks.scale_cluster.plan import Plan as Scaling
+from steps.runbooks.scale_cluster.plan import Action, CurrentSize, ScalingPlan, describe, plan
 from steps.runbooks.scale_cluster.runbook import RUNBOOK
 
 NAME = RUNBOOK.name
@@ -110,7 +109,7 @@ class ScaleClusterOutputs:
 class _Found:
     """The facts that the plan has read."""
 
-    scaling: Scaling
+    scaling: ScalingPlan
     git_change: str = ""
 
 
@@ -229,7 +228,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
             unsound=unsound_members(topology, self.credentials, self.switch_rules().accepted),
         )
 
-    def _refusals(self, current: CurrentSize, scaling: Scaling) -> list[str]:
+    def _refusals(self, current: CurrentSize, scaling: ScalingPlan) -> list[str]:
         snapshot, actions = self.snapshot, scaling.actions
         kinds = {action.kind for action in actions}
         refusals, sound = [], []

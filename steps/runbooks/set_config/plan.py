@@ -61,7 +61,7 @@ class MemberSettings:
 
 
 @dataclass(frozen=True)
-class Plan:
+class ConfigPlan:
     """The planned changes of set-config.
 
     Attributes:

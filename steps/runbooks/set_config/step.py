@@ -38,7 +38,7 @@ from steps.runbooks.set_config.apply import (
     restore_through_open_connections,
     set_everywhere,
 )
-from steps.runbooks.set_config.plan import MemberSettings, Plan, stored_changes
+from steps.runbooks.set_config.plan import ConfigPlan, MemberSettings, stored_changes
 from steps.runbooks.set_config.restart import bring_back, lock_lifetime, roll
 from steps.runbooks.set_config.rollback import SavedConfig, undo
 from steps.runbooks.set_config.runbook import RUNBOOK
@@ -255,7 +255,7 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
         log("plan-made", cluster=self.cluster, changes=survey.plan.changed_names, restarts=survey.plan.restarts)
         return survey
 
-    def _refusals_of(self, plan: Plan) -> list[str]:
+    def _refusals_of(self, plan: ConfigPlan) -> list[str]:
         """Return the reasons why a healthy cluster cannot get these valid settings."""
         reasons = []
         if plan.restarts:
@@ -290,7 +290,7 @@ def refusals(snapshot: ClusterSnapshot, workflow: str) -> list[str]:
     return reasons_not_to_restart(snapshot, allow_outage=True) + lock_refusals(snapshot.cluster, workflow)
 
 
-def _current_config(kube: Kube, cluster: str, credentials: Credentials, plan: Plan) -> SavedConfig:
+def _current_config(kube: Kube, cluster: str, credentials: Credentials, plan: ConfigPlan) -> SavedConfig:
     """Read the state that a rollback needs, before anything is changed."""
     pods = kube.servers(cluster)
     members = {}
@@ -302,7 +302,7 @@ def _current_config(kube: Kube, cluster: str, credentials: Credentials, plan: Pl
 
 
 def _set_dynamic(
-    kube: Kube, cluster: str, credentials: Credentials, plan: Plan, before: SavedConfig, *, persist: bool
+    kube: Kube, cluster: str, credentials: Credentials, plan: ConfigPlan, before: SavedConfig, *, persist: bool
 ) -> None:
     """Set the dynamic variables on all members, and restore the old values on failure.
 
@@ -331,7 +331,7 @@ def _set_dynamic(
             raise
 
 
-def _addresses(pods: Sequence[Object], plan: Plan) -> dict[str, str]:
+def _addresses(pods: Sequence[Object], plan: ConfigPlan) -> dict[str, str]:
     """Return the address of every member by pod name. Raise Temporary if a member has none."""
     addresses = server_addresses(list(pods))
     if absent := [state.pod for state in plan.states if not addresses.get(state.pod)]:
@@ -342,7 +342,7 @@ def _addresses(pods: Sequence[Object], plan: Plan) -> dict[str, str]:
     return addresses
 
 
-def _read_back(kube: Kube, cluster: str, credentials: Credentials, plan: Plan, pod: str) -> None:
+def _read_back(kube: Kube, cluster: str, credentials: Credentials, plan: ConfigPlan, pod: str) -> None:
     """Raise SettingRejected if a pod's server does not have the requested values."""
     address = _addresses(kube.servers(cluster), plan)[pod]
     with session(address, SERVER_PORT, credentials, what=pod, timeout=TIMEOUT) as connection:

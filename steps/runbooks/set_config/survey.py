@@ -22,7 +22,13 @@ from steps.cluster.state.facts.read_servers import read_server
 from steps.cluster.state.facts.values import Server
 from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
-from steps.runbooks.set_config.plan import COMMAND_LINE, MemberSettings, Plan, config_as_in_spec, config_with_settings
+from steps.runbooks.set_config.plan import (
+    COMMAND_LINE,
+    ConfigPlan,
+    MemberSettings,
+    config_as_in_spec,
+    config_with_settings,
+)
 from steps.runbooks.set_config.settings import DEFAULT, Setting, forbidden, of_names, warnings
 from steps.runbooks.set_config.side_effects import SideEffects, find_side_effects
 from steps.runbooks.set_config.validate import check, sources_of
@@ -35,7 +41,7 @@ TIMEOUT = 15.0
 class ConfigSurvey:
     """The plan for a configuration change, with any reasons to refuse it and any notes for the user."""
 
-    plan: Plan
+    plan: ConfigPlan
     refusals: list[str]
     notes: list[str]
 
@@ -150,7 +156,9 @@ def inspect_config(
         if finding.severity != OK
     ]
     return ConfigSurvey(
-        Plan(requested=tuple(accepted), dynamic=dynamic, states=states, before=files, after=after, dropped=dropped),
+        ConfigPlan(
+            requested=tuple(accepted), dynamic=dynamic, states=states, before=files, after=after, dropped=dropped
+        ),
         refusals,
         notes,
     )

@@ -31,7 +31,7 @@ from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.termination import abort_if_stopped
 from steps.runbooks.set_resources.buffer_pool import Pool, config_with_pool, resize_members
-from steps.runbooks.set_resources.plan import Change
+from steps.runbooks.set_resources.plan import ResourceChange
 from steps.runbooks.set_resources.rescue import of_other_version, starved_pods
 from steps.runbooks.set_resources.survey import read_servers
 
@@ -69,7 +69,7 @@ class Rollout:
     cluster: str
     credentials: Credentials
     lock: ClusterLock
-    change: Change
+    change: ResourceChange
     options: RestartOptions
     pending_seconds: int
     on_progress: Callable[[RestartEvent], None]

@@ -18,7 +18,7 @@ from steps.runbooks.set_resources.buffer_pool import Pool, config_with_pool
 
 
 @dataclass(frozen=True)
-class Change:
+class ResourceChange:
     """The state of a cluster before a run, and the requested state.
 
     Attributes:
@@ -99,7 +99,7 @@ class Change:
         return {"change": asdict(self)}
 
     @classmethod
-    def of(cls, state: Mapping[str, Any]) -> Change:
+    def of(cls, state: Mapping[str, Any]) -> ResourceChange:
         """Load the change from the cluster lock. Raise StepError if a manual edit made it invalid."""
         try:
             values = state["change"]
@@ -127,7 +127,7 @@ def largest_pool(pools: Mapping[str, Pool], files: StoredConfig) -> int:
     return max([*sizes, parse_pool(stored) if stored else 0])
 
 
-def pool_refusals(change: Change, limit: int, servers: Sequence[Server]) -> list[str]:
+def pool_refusals(change: ResourceChange, limit: int, servers: Sequence[Server]) -> list[str]:
     """Return the reasons why the pool cannot have its size. `limit` is the new memory limit, or 0 if there is none."""
     pool = change.pool or largest_pool(change.old_pools, change.old_files)
     reasons = []
@@ -149,7 +149,7 @@ def pool_refusals(change: Change, limit: int, servers: Sequence[Server]) -> list
     return reasons
 
 
-def memory_warnings(change: Change, limit: int, servers: Sequence[Server]) -> list[str]:
+def memory_warnings(change: ResourceChange, limit: int, servers: Sequence[Server]) -> list[str]:
     """Return a warning if the pool fits the memory limit only while the other caches are not full."""
     pool = change.pool or largest_pool(change.old_pools, change.old_files)
     sizes = {name: max(int(server.settings.get(name) or 0) for server in servers) for name in CACHES}

@@ -16,10 +16,10 @@ from steps.cluster.model.operator.server_container import SERVER_CONTAINER, was_
 from steps.cluster.model.spec.amounts import differences, resized
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.documents import lookup
-from steps.runbooks.set_resources.plan import Change, pool_refusals
+from steps.runbooks.set_resources.plan import ResourceChange, pool_refusals
 from steps.runbooks.set_resources.quota import quota_refusals, read_quotas
 from steps.runbooks.set_resources.runbook import RUNBOOK
-from steps.runbooks.set_resources.survey import Request, Survey
+from steps.runbooks.set_resources.survey import Request, ResourcePlan
 
 
 def starved_pods(snapshot: ClusterSnapshot) -> list[Object]:
@@ -44,7 +44,7 @@ def memory_limit(pod: Object) -> int:
     return int(amount(lookup(server_resources(pod["spec"]), "limits", "memory")))
 
 
-def plan_rescue(kube: Kube, snapshot: ClusterSnapshot, request: Request) -> Survey | None:
+def plan_rescue(kube: Kube, snapshot: ClusterSnapshot, request: Request) -> ResourcePlan | None:
     """Plan the change if a server is down after an OOM kill, or if an earlier rescue did not reach all pods."""
     cluster, pods = snapshot.cluster, snapshot.servers
     stateful_set = kube.get("statefulsets", cluster.name)
@@ -58,7 +58,7 @@ def plan_rescue(kube: Kube, snapshot: ClusterSnapshot, request: Request) -> Surv
     smallest = min(pods, key=memory_limit)
     running = server_resources(smallest["spec"])
     resources = resized(template, running, request.cpu, request.memory)
-    change = Change(spec_resources(cluster), template, stored.read(kube, cluster.name), {}, resources, None)
+    change = ResourceChange(spec_resources(cluster), template, stored.read(kube, cluster.name), {}, resources, None)
     limit = int(amount(request.memory))
     outdated = [pod for pod in pods if differences(server_resources(pod["spec"]), resources)]
     refusals = pool_refusals(change, limit, []) + quota_refusals(read_quotas(kube), len(outdated), running, resources)
@@ -73,7 +73,7 @@ def plan_rescue(kube: Kube, snapshot: ClusterSnapshot, request: Request) -> Surv
         "replace the pods that are down for lack of memory",
         "when all are ONLINE, restart the others one at a time",
     ]
-    return Survey(
+    return ResourcePlan(
         change, change.steps(steps), refusals, ["this change is not rolled back, and downtime is not measured."]
     )
 
@@ -82,7 +82,7 @@ def keeping_memory(lock: ClusterLock, memory: str | None) -> ClusterLock:
     """Return another run's lock, changed so that its rollback does not restore the limit that kills the servers."""
     if lock.operation != RUNBOOK.name:
         return lock
-    old = Change.of(lock.previous_state)
+    old = ResourceChange.of(lock.previous_state)
     spec, template = (resized(each, {}, None, memory) for each in (old.old_spec, old.old_template))
     return replace(
         lock, previous_state=lock.previous_state | replace(old, old_spec=spec, old_template=template).state()

@@ -16,7 +16,7 @@ from steps.cluster.operations.restarts.revisions import outdated_identities, out
 from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from steps.core.log import log
 from steps.runbooks.set_resources.buffer_pool import config_with_old_pool, resize_members
-from steps.runbooks.set_resources.plan import Change
+from steps.runbooks.set_resources.plan import ResourceChange
 
 
 def rollback_from_lock(kube: Kube, cluster: str, lock: ClusterLock) -> None:
@@ -34,7 +34,7 @@ def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> str:
     Raises:
         StepError: The rollback is incomplete, for example because a member stays down.
     """
-    change = Change.of(lock.previous_state)
+    change = ResourceChange.of(lock.previous_state)
     if change.is_rescue:
         return "The new resources are kept, because servers were killed with the old ones."
     credentials = root_credentials(kube, kube.cluster(cluster))
@@ -74,7 +74,7 @@ def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> str:
     return f"The change was rolled back. {rebuild_advice(cluster, down) if down else 'All members are ONLINE.'}"
 
 
-def _restore_config(kube: Kube, cluster: str, change: Change) -> None:
+def _restore_config(kube: Kube, cluster: str, change: ResourceChange) -> None:
     if change.pool is not None:
         current = stored.read(kube, cluster)
         stored.write(kube, cluster, config_with_old_pool(current, change.old_files), [current])

@@ -39,7 +39,7 @@ from steps.orchestration.frame.change import Plan
 from steps.orchestration.frame.measured import MeasuredChange
 from steps.orchestration.measured import MeasuredRun, measured_output
 from steps.runbooks.set_resources.apply import Rollout
-from steps.runbooks.set_resources.plan import Change
+from steps.runbooks.set_resources.plan import ResourceChange
 from steps.runbooks.set_resources.rescue import keeping_memory, plan_rescue
 from steps.runbooks.set_resources.rollback import roll_back
 from steps.runbooks.set_resources.runbook import RUNBOOK
@@ -103,7 +103,7 @@ class SetResourcesOutputs:
 class _Found:
     """The facts that the plan has read."""
 
-    change: Change
+    change: ResourceChange
     suspended: ClusterLock | None = None
     warnings: Sequence[str] = ()
     git_change: str = ""
@@ -127,7 +127,7 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fou
         request = _parse_request(options.cpu, options.memory, options.buffer_pool)
         if self.interrupted:
             saved = self.interrupted.previous_state
-            found = self._adopt(Change.of(saved), saved.get("warnings", []))
+            found = self._adopt(ResourceChange.of(saved), saved.get("warnings", []))
             return Plan(found=found, measures=_can_be_measured(found.change))
         planned = None
         suspended = None
@@ -245,18 +245,18 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fou
         is_kept = self.verified or found.change.is_rescue
         return outputs_of(self, summary, warnings, found.git_change if is_kept else "")
 
-    def _adopt(self, change: Change, warnings: Sequence[str], suspended: ClusterLock | None = None) -> _Found:
+    def _adopt(self, change: ResourceChange, warnings: Sequence[str], suspended: ClusterLock | None = None) -> _Found:
         if change.is_rescue:  # The servers that are up may not accept the root Secret.
             self.credentials = find_login(self.kube, self.resource).credentials
         git_change = _git_change(self.resource, change)
         return _Found(change=change, suspended=suspended, warnings=warnings, git_change=git_change)
 
 
-def _can_be_measured(change: Change) -> bool:
+def _can_be_measured(change: ResourceChange) -> bool:
     return (change.restarts or change.resizes) and not change.is_rescue
 
 
-def _values(change: Change) -> list[str]:
+def _values(change: ResourceChange) -> list[str]:
     return [f"  {line}" for line in change.lines()]
 
 
@@ -287,7 +287,7 @@ def _parse_request(cpu: str | None, memory: str | None, pool: str | None) -> Req
     )
 
 
-def _git_change(cluster: Cluster, change: Change) -> str:
+def _git_change(cluster: Cluster, change: ResourceChange) -> str:
     spec = {"mycnf": change.files.mycnf} if change.files.mycnf != change.old_files.mycnf else {}
     if change.resources is None or change.resources == change.old_spec:
         return gitops.announce(cluster, spec)

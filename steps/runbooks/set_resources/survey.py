@@ -24,7 +24,7 @@ from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.documents import lookup
 from steps.core.errors import Refused
-from steps.runbooks.set_resources.plan import Change, memory_warnings, pool_of, pool_refusals, rounded_pool
+from steps.runbooks.set_resources.plan import ResourceChange, memory_warnings, pool_of, pool_refusals, rounded_pool
 from steps.runbooks.set_resources.quota import quota_refusals, read_quotas
 
 
@@ -39,8 +39,8 @@ class Request:
 
 
 @dataclass(frozen=True)
-class Survey:
-    change: Change
+class ResourcePlan:
+    change: ResourceChange
     steps: list[str]
     refusals: list[str]
     warnings: list[str]
@@ -62,7 +62,7 @@ def survey(
     request: Request,
     options: RestartOptions,
     accepted: Collection[str] = (),
-) -> Survey:
+) -> ResourcePlan:
     """Plan the change for a cluster whose members are all ONLINE."""
     cluster, topology = snapshot.cluster.name, snapshot.topology
     servers = read_servers(snapshot, credentials)
@@ -72,7 +72,7 @@ def survey(
     if request.derives_pool:
         memory = limit or int(amount(lookup(running, "requests", "memory")))
         request = replace(request, pool=_automatic_pool(cluster, memory, servers))
-    change = Change(
+    change = ResourceChange(
         old_spec=spec_resources(snapshot.cluster),
         old_template=template,
         old_files=stored.read(kube, cluster),
@@ -99,7 +99,7 @@ def survey(
         warnings.append("spec.podSpec has resources that the operator never applied. They are overwritten.")
     instances = [server_instance(pod) for pod in snapshot.servers]
     restarts = plan(instances, topology, election_weights(topology, credentials), options)
-    return Survey(change, change.steps(restarts.steps()), refusals, warnings)
+    return ResourcePlan(change, change.steps(restarts.steps()), refusals, warnings)
 
 
 def _automatic_pool(cluster: str, memory: int, servers: list[Server]) -> int:

@@ -11,7 +11,7 @@ from steps.core.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 
 
 @dataclass(frozen=True)
-class Plan:
+class UpgradePlan:
     """The upgrade plan for one cluster.
 
     Attributes:

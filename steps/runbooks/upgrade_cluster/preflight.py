@@ -26,7 +26,7 @@ from steps.core.errors import BadParameters, StepError
 from steps.core.parameters.spelling import duration_seconds
 from steps.orchestration.frame.measured import NO_ROUTER
 from steps.runbooks.upgrade_cluster.compatibility import ACCEPTABLE, findings
-from steps.runbooks.upgrade_cluster.plan import Plan
+from steps.runbooks.upgrade_cluster.plan import UpgradePlan
 from steps.runbooks.upgrade_cluster.revert import sync_refusals
 from steps.runbooks.upgrade_cluster.survey import inspect_servers, server_versions
 
@@ -100,7 +100,7 @@ def preflight(
     request: UpgradeRequest,
     backups: Catalog | str | None,
     workflow: str,
-) -> tuple[Plan, ClusterSnapshot]:
+) -> tuple[UpgradePlan, ClusterSnapshot]:
     """Run all checks without changing anything. Return the plan, including its obstacles, and the cluster snapshot.
 
     Args:
@@ -145,7 +145,7 @@ def preflight(
     backup, missing = _backup(cluster, kube.namespace, request, backups, path.current)
     if missing and not request.make_backup and order:
         reasons.append(missing)
-    plan = Plan(
+    plan = UpgradePlan(
         cluster=cluster,
         path=path,
         versions=versions,

@@ -22,20 +22,20 @@ from steps.core.log import log
 from steps.core.text import counted
 from steps.migration.rehearsal import dump_definitions, imitate_cluster, load_definitions, scratch_server
 from steps.migration.source import Schemas, SourceServer, repeat_after_ddl
-from steps.runbooks.upgrade_cluster.plan import Plan
+from steps.runbooks.upgrade_cluster.plan import UpgradePlan
 
 FINDING = "definition"
 _PARTS_OF_TABLES = ("table", "column", "index")
 _MOST_FINDINGS = 20
 
 
-def unrehearsed(plan: Plan, reason: str) -> Plan:
+def unrehearsed(plan: UpgradePlan, reason: str) -> UpgradePlan:
     note = f"whether {plan.path.target} accepts each table, view and stored program was not checked, because {reason}"
     log("warning-given", message=note)
     return replace(plan, warnings=(*plan.warnings, note))
 
 
-def rehearsed(kube: Kube, plan: Plan, workflow: str, *, is_accepted: bool) -> Plan:
+def rehearsed(kube: Kube, plan: UpgradePlan, workflow: str, *, is_accepted: bool) -> UpgradePlan:
     """Return the plan with the findings of a rehearsal, or with a refusal if none was possible."""
     try:
         with tempfile.TemporaryDirectory() as folder:
@@ -48,7 +48,7 @@ def rehearsed(kube: Kube, plan: Plan, workflow: str, *, is_accepted: bool) -> Pl
         return replace(plan, refusals=(*plan.refusals, refusal))
 
 
-def _rehearse(kube: Kube, plan: Plan, workflow: str, dump: FolderSource, *, is_accepted: bool) -> Plan:
+def _rehearse(kube: Kube, plan: UpgradePlan, workflow: str, dump: FolderSource, *, is_accepted: bool) -> UpgradePlan:
     version = plan.path.target
     primary = find_primary(kube, plan.cluster)
     source = SourceServer("", primary.host, primary.port, primary.credentials)

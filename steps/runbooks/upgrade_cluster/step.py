@@ -49,7 +49,7 @@ from steps.orchestration.measured import measured_output
 from steps.runbooks.upgrade_cluster import rehearsal
 from steps.runbooks.upgrade_cluster.compatibility import ACCEPTABLE
 from steps.runbooks.upgrade_cluster.cures import ADVISED_CONSENT, cures
-from steps.runbooks.upgrade_cluster.plan import Plan
+from steps.runbooks.upgrade_cluster.plan import UpgradePlan
 from steps.runbooks.upgrade_cluster.preflight import UpgradeRequest, parse_request, preflight
 from steps.runbooks.upgrade_cluster.revert import git_change, sync_refusals
 from steps.runbooks.upgrade_cluster.roll import RollingUpgrade
@@ -196,7 +196,9 @@ def _backup_method(cluster: Cluster) -> str:
     return PHYSICAL if method.lower() == PHYSICAL else "tiphys"
 
 
-def _with_rehearsal(kube: Kube, plan: Plan, request: UpgradeRequest, options: CheckUpgradeOptions) -> Plan:
+def _with_rehearsal(
+    kube: Kube, plan: UpgradePlan, request: UpgradeRequest, options: CheckUpgradeOptions
+) -> UpgradePlan:
     if not options.rehearse:
         return rehearsal.unrehearsed(plan, "rehearse is false")
     if plan.refusals:  # Do not keep the user waiting for a scratch server.
@@ -205,7 +207,7 @@ def _with_rehearsal(kube: Kube, plan: Plan, request: UpgradeRequest, options: Ch
         return rehearsal.rehearsed(kube, plan, options.workflow, is_accepted=rehearsal.FINDING in request.accepted)
 
 
-def _acceptance(plan: Plan, cluster: Cluster, options: CheckUpgradeOptions) -> list[Advice]:
+def _acceptance(plan: UpgradePlan, cluster: Cluster, options: CheckUpgradeOptions) -> list[Advice]:
     """Return the run that passes the checks, if parameters can lift all refusals."""
     stopping = [each for each in plan.findings if each.stops and each.name in ADVISED_CONSENT]
     lifted = {
@@ -339,7 +341,9 @@ def _request(kube: Kube, options: CheckUpgradeOptions | UpgradeClusterOptions, *
     )
 
 
-def _preflight(kube: Kube, resource: Cluster, request: UpgradeRequest, workflow: str) -> tuple[Plan, ClusterSnapshot]:
+def _preflight(
+    kube: Kube, resource: Cluster, request: UpgradeRequest, workflow: str
+) -> tuple[UpgradePlan, ClusterSnapshot]:
     backups = None if request.backup_max_age is None else catalog_or_error()
     credentials = root_credentials(kube, resource)
     plan, snapshot = preflight(kube, resource.name, credentials, request, backups, workflow)
@@ -353,7 +357,7 @@ def is_resumed(resource: Cluster, workflow: str) -> bool:
     return interrupted_run(resource, workflow, NAME) is not None
 
 
-def _lock_state(plan: Plan, snapshot: ClusterSnapshot) -> dict[str, Any]:
+def _lock_state(plan: UpgradePlan, snapshot: ClusterSnapshot) -> dict[str, Any]:
     """Return the state that is needed to resume the upgrade or to roll it back."""
     target = str(plan.path.target)
     servers = {

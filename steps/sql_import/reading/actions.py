@@ -8,10 +8,10 @@ from dataclasses import replace
 from steps.cluster.model.application_account import import_definer
 from steps.core.errors import Refused
 from steps.sql_import.reading.interpreter import Interpreter
-from steps.sql_import.reading.model import Action, RawStatement, Survey
+from steps.sql_import.reading.model import Action, FileContents, RawStatement
 
 
-def actions(statements: Iterable[RawStatement], survey: Survey) -> Iterator[Action]:
+def actions(statements: Iterable[RawStatement], survey: FileContents) -> Iterator[Action]:
     """Yield the actions in the order of the file. The same file and survey always give the same actions.
 
     Raises:
@@ -20,6 +20,6 @@ def actions(statements: Iterable[RawStatement], survey: Survey) -> Iterator[Acti
     if survey.refusals or survey.script:
         raise Refused.because(survey.refusals or [survey.script])
     options = replace(survey.options, definer=survey.options.definer or import_definer(survey.schemas))
-    interpreter = Interpreter(Survey(options), survey)
+    interpreter = Interpreter(FileContents(options), survey)
     for statement in statements:
         yield from interpreter.read(statement)

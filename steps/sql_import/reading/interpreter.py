@@ -15,12 +15,12 @@ from steps.sql_import.reading.model import (
     BadFile,
     Create,
     Drop,
+    FileContents,
     Key,
     NotPlain,
     RawStatement,
     Rows,
     Session,
-    Survey,
     key_of,
 )
 from steps.sql_import.reading.rows import INSERT_HEAD, ONLY_VALUES, batches, column_names, with_defaults
@@ -74,10 +74,10 @@ class Interpreter:
         first_pass: The result of the first pass, if this is the second. Only the second pass returns rows.
     """
 
-    def __init__(self, survey: Survey, first_pass: Survey | None = None) -> None:
+    def __init__(self, survey: FileContents, first_pass: FileContents | None = None) -> None:
         self.survey, self.options = survey, survey.options
         self.second_pass = first_pass is not None
-        self.first_pass = first_pass or Survey(survey.options)
+        self.first_pass = first_pass or FileContents(survey.options)
         self.variables = Variables(survey)
         self.existing: set[tuple[str, Name]] = set()
         self.tables: dict[Name, _Table] = {}

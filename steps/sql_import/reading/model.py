@@ -167,7 +167,7 @@ class Note:
 
 
 @dataclass
-class Survey:
+class FileContents:
     """The result of the first pass.
 
     Attributes:

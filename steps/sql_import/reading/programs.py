@@ -6,7 +6,7 @@ from itertools import pairwise
 
 from steps.clients.mysql.connection import quoted
 from steps.clients.mysql.tokens import Cursor, Name
-from steps.sql_import.reading.model import BadFile, Options, Survey, key_of
+from steps.sql_import.reading.model import BadFile, FileContents, Options, key_of
 from steps.sql_import.reading.text import Text
 
 PROGRAMS = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT")
@@ -58,7 +58,7 @@ def describe_new_definer(named: tuple[str, ...], options: Options) -> str:
     return f"definer is {new} instead of {named[0] if named else 'root'}"
 
 
-def record_definer(text: Text, kind: str, name: Name, found: Survey) -> None:
+def record_definer(text: Text, kind: str, name: Name, found: FileContents) -> None:
     """Record which definer a CREATE statement gives to its object, if that is a view or a stored program."""
     if kind.upper() in ("VIEW", *PROGRAMS):
         start = next(at for at, word in enumerate(text.words) if word in ("DEFINER", *_AFTER_DEFINER))
@@ -83,7 +83,7 @@ def adapt_quotes(text: Text) -> None:
             text.replace(token, token, quoted(token.value))
 
 
-def adapt_function(text: Text, survey: Survey) -> None:
+def adapt_function(text: Text, survey: FileContents) -> None:
     """Declare READS SQL DATA if a server with a binary log would reject the function. MySQL does not enforce it."""
     cursor = text.cursor.rest()
     if cursor.peek().word != "(":

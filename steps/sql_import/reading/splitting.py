@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cache
 
-from steps.sql_import.reading.model import MIB, BadFile, Options, RawStatement, Survey
+from steps.sql_import.reading.model import MIB, BadFile, FileContents, Options, RawStatement
 from steps.sql_import.reading.repetition import zero_or_more
 from steps.sql_import.reading.rows import INSERT_HEAD, MAX_ROWS_BYTES, has_only_literals
 from steps.sql_import.reading.text import BLOCK_COMMENT, LINE_COMMENT, Text, quoted_pattern, resolved
@@ -80,7 +80,7 @@ class _Splitter:
         self.line = 1
         self.ended = False
         self.delimiter = b";"
-        self.variables = Variables(Survey(Options(sql_mode=sql_mode)))
+        self.variables = Variables(FileContents(Options(sql_mode=sql_mode)))
         self.missing: dict[str, int] = {}
         """The trailers that must still follow, each with the line of its header."""
         self.scan_until = 0

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from steps.sql_import.reading.interpreter import Interpreter
-from steps.sql_import.reading.model import BadFile, Key, NotPlain, Options, RawStatement, Survey
+from steps.sql_import.reading.model import BadFile, FileContents, Key, NotPlain, Options, RawStatement
 
 MAX_REFUSALS = 10
 """The pass ends after this many refusals, because later ones are often caused by earlier ones.
@@ -26,7 +26,7 @@ def survey(
     existing: frozenset[Key] = frozenset(),
     root_user: str = Options.root_user,
     time_zone: str = "",
-) -> Survey:
+) -> FileContents:
     """Check every statement. Faults of the file are returned in `refusals`. `Options` describes the arguments."""
     known = None if accounts is None else frozenset(accounts)
     options = Options(
@@ -41,7 +41,7 @@ def survey(
         root_user,
         time_zone,
     )
-    result = Survey(options)
+    result = FileContents(options)
     interpreter = Interpreter(result)
     causes: list[str] = []
     try:
@@ -58,7 +58,7 @@ def survey(
                 return result
         interpreter.finish()
     except NotPlain as error:
-        return Survey(options, refusals=result.refusals, script=error.reason)
+        return FileContents(options, refusals=result.refusals, script=error.reason)
     except BadFile as error:
         result.refusals.append(error.reason)
     if not result.refusals and not result.schemas:

@@ -9,7 +9,7 @@ from steps.backups.binlogs.statements.definition import Definition, create_defin
 from steps.backups.binlogs.statements.statement import parse
 from steps.backups.loading.adapt import uuid_key
 from steps.clients.mysql.tokens import ANSI_QUOTES, Cursor, Name
-from steps.sql_import.reading.model import BadFile, NotPlain, Survey
+from steps.sql_import.reading.model import BadFile, FileContents, NotPlain
 from steps.sql_import.reading.text import Text
 
 CONVERTED_ENGINES = ("MYISAM", "ARIA", "MEMORY", "HEAP", "ARCHIVE", "CSV", "TOKUDB", "ROCKSDB")
@@ -22,7 +22,7 @@ _UCA1400 = re.compile(r"(?:(\w+?)_)?uca1400\w*_(a[is])_(c[is])", re.IGNORECASE)
 COUNTER_KEY = "`my_row_id` bigint unsigned NOT NULL AUTO_INCREMENT INVISIBLE PRIMARY KEY"
 
 
-def supported_collation(name: str, survey: Survey) -> str:
+def supported_collation(name: str, survey: FileContents) -> str:
     """Return the closest MySQL collation for one of MariaDB's uca1400 collations, and any other name unchanged."""
     if not (found := _UCA1400.fullmatch(name.lower())):
         return name
@@ -35,7 +35,7 @@ def supported_collation(name: str, survey: Survey) -> str:
     return new
 
 
-def adapt_collations(text: Text, survey: Survey) -> None:
+def adapt_collations(text: Text, survey: FileContents) -> None:
     cursor = Cursor(text.tokens)
     while cursor:
         if cursor.take().word == "COLLATE":
@@ -44,7 +44,7 @@ def adapt_collations(text: Text, survey: Survey) -> None:
                 text.replace(cursor.peek(), cursor.peek(), new)
 
 
-def adapt_create(text: Text, survey: Survey) -> None:
+def adapt_create(text: Text, survey: FileContents) -> None:
     """Adapt a CREATE TABLE statement whose cursor is after the name."""
     pairs = set(pairwise(text.words))
     body = text.cursor.rest()
@@ -60,7 +60,7 @@ def adapt_create(text: Text, survey: Survey) -> None:
     adapt_options(text, body, survey)
 
 
-def adapt_constraint_names(text: Text, table: Name, owners: dict[tuple[str, ...], Name], survey: Survey) -> None:
+def adapt_constraint_names(text: Text, table: Name, owners: dict[tuple[str, ...], Name], survey: FileContents) -> None:
     """Let the server name a constraint whose name another table of the schema uses, as MariaDB allows.
 
     Args:
@@ -74,7 +74,7 @@ def adapt_constraint_names(text: Text, table: Name, owners: dict[tuple[str, ...]
                 survey.adapt(f"repeated constraint name {name.value} replaced by a generated name")
 
 
-def _adapt_column(text: Text, column: Cursor, survey: Survey) -> None:
+def _adapt_column(text: Text, column: Cursor, survey: FileContents) -> None:
     column.take()
     kind = column.take().word
     if kind in _MARIADB_TYPES:
@@ -93,7 +93,7 @@ def _adapt_column(text: Text, column: Cursor, survey: Survey) -> None:
         survey.adapt("default value written as an expression")
 
 
-def adapt_options(text: Text, options: Cursor, survey: Survey) -> None:
+def adapt_options(text: Text, options: Cursor, survey: FileContents) -> None:
     while options:
         before = options.peek(-1)
         first = options.take()

@@ -6,7 +6,7 @@ import re
 from dataclasses import replace
 
 from steps.clients.mysql.tokens import Cursor
-from steps.sql_import.reading.model import DEFAULT_SQL_MODE, BadFile, NotPlain, Session, Survey
+from steps.sql_import.reading.model import DEFAULT_SQL_MODE, BadFile, FileContents, NotPlain, Session
 from steps.sql_import.reading.tables import supported_collation
 from steps.sql_import.reading.text import CODECS, Text
 
@@ -25,7 +25,7 @@ _REMOVED_MODES = ("NO_AUTO_CREATE_USER", "NO_FIELD_OPTIONS", "NO_KEY_OPTIONS", "
 class Variables:
     """The session variables, and the user variables in which a dump saves them."""
 
-    def __init__(self, survey: Survey) -> None:
+    def __init__(self, survey: FileContents) -> None:
         self.survey = survey
         self.session = self._initial = Session(sql_mode=survey.options.sql_mode, time_zone=survey.options.time_zone)
         self._saved: dict[str, str | None] = {"foreign_key_checks": "1", "autocommit": "1"}
@@ -111,7 +111,7 @@ class Variables:
         self.session = replace(self.session, **{name: value})
 
 
-def without_server_settings(text: Text, survey: Survey) -> str:
+def without_server_settings(text: Text, survey: FileContents) -> str:
     """Return a SET statement without the variables that are never imported. It is empty if no others remain."""
     kept, scope = [], ""
     for part in Cursor(text.tokens[1:]).split():

@@ -8,11 +8,11 @@ from steps.clients.mysql.connection import Connection, query, quoted, refuses_st
 from steps.clients.mysql.tokens import Name
 from steps.core.errors import StepError
 from steps.sql_import.reading.interpreter import NO_KEY
-from steps.sql_import.reading.model import BadFile, Survey
+from steps.sql_import.reading.model import BadFile, FileContents
 from steps.sql_import.reading.tables import CONVERTED_ENGINES, COUNTER_KEY
 
 
-def adapt_table(connection: Connection, name: Name, definition: str, found: Survey) -> None:
+def adapt_table(connection: Connection, name: Name, definition: str, found: FileContents) -> None:
     """Give a table a primary key and the engine InnoDB."""
     import mysql.connector
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from steps.clients.mysql.tokens import Name
 from steps.sql_import.reading import interpreter
-from steps.sql_import.reading.model import BadFile, RawStatement, Survey
+from steps.sql_import.reading.model import BadFile, FileContents, RawStatement
 from steps.sql_import.reading.rows import INSERT_HEAD
 from steps.sql_import.reading.text import Text, resolved
 from steps.sql_import.reading.variables import Variables
@@ -25,9 +25,9 @@ class Head(NamedTuple):
     conditional: bool
 
 
-def heads(statements: Iterable[RawStatement], found: Survey) -> Iterator[Head]:  # noqa: C901
+def heads(statements: Iterable[RawStatement], found: FileContents) -> Iterator[Head]:  # noqa: C901
     """Yield the statements to run. Raise BadFile for a client command."""
-    variables = Variables(Survey(found.options))
+    variables = Variables(FileContents(found.options))
     variables.session = replace(variables.session, schema=found.options.default_schema)
     previous = None
     for raw in statements:

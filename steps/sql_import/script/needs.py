@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from steps.backups.swap.catalog import read_catalog
 from steps.clients.mysql.connection import Connection
 from steps.clients.mysql.tokens import Name
-from steps.sql_import.reading.model import BadFile, Key, RawStatement, Survey, key_of
+from steps.sql_import.reading.model import BadFile, FileContents, Key, RawStatement, key_of
 from steps.sql_import.reading.programs import record_definer
 from steps.sql_import.reading.text import CODECS, Text
 from steps.sql_import.reading.time_zone import TimestampColumns
@@ -93,7 +93,7 @@ class _Timestamps(TimestampColumns):
             raise BadFile(error.reason, head.raw.line) from error
 
 
-def scan(connection: Connection, statements: Iterable[RawStatement], found: Survey) -> Needs:
+def scan(connection: Connection, statements: Iterable[RawStatement], found: FileContents) -> Needs:
     """Read a script without running it. The objects that it creates or drops in any case are added to `found`."""
     needs, parents = Needs(connection), []
     needs.assumed.update(filter(None, [found.options.default_schema]))

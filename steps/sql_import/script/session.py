@@ -8,7 +8,7 @@ from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.tokens import Name
 from steps.sql_import.reading import model, programs, rows, tables
 from steps.sql_import.reading.interpreter import KINDS, MAX_DEFINITION_BYTES
-from steps.sql_import.reading.model import BadFile, Key, Note, NotPlain, RawStatement, Survey, key_of
+from steps.sql_import.reading.model import BadFile, FileContents, Key, Note, NotPlain, RawStatement, key_of
 from steps.sql_import.reading.text import Text
 from steps.sql_import.reading.variables import without_server_settings
 from steps.sql_import.script.heads import Head, heads
@@ -31,7 +31,7 @@ class ScriptSession:
         lines: The line that first names each object.
     """
 
-    def __init__(self, connection: Connection, found: Survey, needs: Needs) -> None:
+    def __init__(self, connection: Connection, found: FileContents, needs: Needs) -> None:
         self._connection, self._found, self._needs = connection, found, needs
         self._provided = needs.schemas | needs.assumed
         self._constraints: dict[tuple[str, ...], Name] = {}

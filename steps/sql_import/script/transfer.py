@@ -24,7 +24,7 @@ from steps.cluster.model.application_account import import_definer
 from steps.cluster.state.restores.state import SCHEMA, STAGING_PHASES, Restore
 from steps.core.errors import Refused, StepError
 from steps.core.text import join_names
-from steps.sql_import.reading.model import Key, RawStatement, Survey, key_of
+from steps.sql_import.reading.model import FileContents, Key, RawStatement, key_of
 from steps.sql_import.reading.programs import definer_clause
 from steps.sql_import.script.adapt import adapt_table
 from steps.sql_import.script.needs import Needs
@@ -41,7 +41,7 @@ _NEEDS_REPLACE = "the script changes or drops what {} had. Set replace=true (--r
 class Transfer:
     """The import of one script. Call `run_script` and `stage`, and pass `guard` to the swap."""
 
-    def __init__(self, live: Target, scratch: Scratch, found: Survey, needs: Needs, replaces: bool) -> None:
+    def __init__(self, live: Target, scratch: Scratch, found: FileContents, needs: Needs, replaces: bool) -> None:
         self._live, self._scratch, self._found, self._needs, self._replaces = live, scratch, found, needs, replaces
 
     def run_script(self, statements: Iterable[RawStatement]) -> list[str]:

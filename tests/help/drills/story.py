@@ -5,7 +5,7 @@ from functools import cache
 from typing import Any
 
 from steps.cluster.state.topology import Member, View
-from steps.drills.faults.evidence import Proof, Target
+from steps.drills.faults.evidence import FaultTarget, Proof
 from steps.drills.faults.samples import MemberSample, PodSample
 from steps.drills.measurement import Measurement
 from steps.drills.options import DrillParameters
@@ -98,7 +98,7 @@ def measurement(**changes: Any) -> Measurement:
         plan="kill -9",
         parameters=vars(DrillParameters()),
         started_at="2026-11-21T12:00:00.000+00:00",
-        target=Target("demo-0", "uuid-a", before, -100.0),
+        target=FaultTarget("demo-0", "uuid-a", before, -100.0),
         steady_from=1.0,
         injected_at=FAULT_AT,
         injected_until=FAULT_AT + 0.1,

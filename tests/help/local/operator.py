@@ -7,7 +7,7 @@ from typing import Any
 
 from steps.clients.mysql.gtid import GtidSet
 from tiphys.local.operator.decide import seeds
-from tiphys.local.operator.member import Member, Peer, View
+from tiphys.local.operator.member import ObservedServer, Peer, View
 
 GROUP = "aaaaaaaa-0000-4000-8000-000000000000"
 
@@ -43,12 +43,12 @@ def inside(ordinal: int, seen: tuple[Peer, ...], last: int = 10, **more: Any) ->
     return View(uuid(ordinal), "9.7.4", gtids(last), peers=seen, view_id="1:1", **more)
 
 
-def member(ordinal: int, view: View | None = None, **more: Any) -> Member:
+def member(ordinal: int, view: View | None = None, **more: Any) -> ObservedServer:
     values: dict[str, Any] = {"configured": True, "running": True, "ready": True, "guarded": True, **more}
-    return Member(f"demo-{ordinal}", f"uid-{ordinal}", ordinal, address(ordinal), view=view, **values)
+    return ObservedServer(f"demo-{ordinal}", f"uid-{ordinal}", ordinal, address(ordinal), view=view, **values)
 
 
-def going(of: Member, seconds: float = 1.0) -> Member:
+def going(of: ObservedServer, seconds: float = 1.0) -> ObservedServer:
     return replace(of, deleting=seconds)
 
 

@@ -13,7 +13,7 @@ from tiphys.local.api.registry import by_plural
 from tiphys.local.api.timestamps import now
 from tiphys.local.apiserver.errors import Cause, bad_request, conflict, not_allowed, too_many_requests
 from tiphys.local.apiserver.lifecycle import DeleteOptions, Lifecycle, copy_of
-from tiphys.local.apiserver.requests import Target, as_object, is_dry_run, read_body
+from tiphys.local.apiserver.requests import RequestTarget, as_object, is_dry_run, read_body
 from tiphys.local.apiserver.selectors import selector_matches
 from tiphys.local.apiserver.store import Record
 from tiphys.local.apiserver.verbs import answer
@@ -22,7 +22,7 @@ PODS, BUDGETS = by_plural("pods"), by_plural("poddisruptionbudgets")
 _RETRY_SECONDS = 10
 
 
-async def handle_eviction(request: web.Request, target: Target, lifecycle: Lifecycle) -> web.Response:
+async def handle_eviction(request: web.Request, target: RequestTarget, lifecycle: Lifecycle) -> web.Response:
     if request.method != "POST":
         raise not_allowed()
     body = as_object(await read_body(request))
@@ -117,7 +117,7 @@ def _spend_disruption(lifecycle: Lifecycle, record: Record, pod: str, dry: bool)
     lifecycle.update(BUDGETS, budget["metadata"]["namespace"], name, budget, "status", dry=dry, patched=True)
 
 
-async def handle_binding(request: web.Request, target: Target, lifecycle: Lifecycle) -> web.Response:
+async def handle_binding(request: web.Request, target: RequestTarget, lifecycle: Lifecycle) -> web.Response:
     """Handle a POST to pods/binding, which a scheduler uses to assign a pod to a node."""
     if request.method != "POST":
         raise not_allowed()

@@ -26,7 +26,7 @@ from aiohttp import WSMsgType, web
 from tiphys.local.api.errors import ApiError
 from tiphys.local.apiserver.containers import select_container, status_of
 from tiphys.local.apiserver.errors import bad_request, not_allowed
-from tiphys.local.apiserver.requests import Target, is_true
+from tiphys.local.apiserver.requests import RequestTarget, is_true
 from tiphys.local.apiserver.store import Store
 from tiphys.local.process.launch import Launch, LaunchError, exec_launch
 from tiphys.local.process.service import die_with_parent
@@ -41,7 +41,7 @@ _GRACE_SECONDS = 2.0
 """Grace period between SIGTERM and SIGKILL for a command whose client has disconnected."""
 
 
-async def handle_exec(request: web.Request, target: Target, store: Store, home: Path) -> web.StreamResponse:
+async def handle_exec(request: web.Request, target: RequestTarget, store: Store, home: Path) -> web.StreamResponse:
     """Run a command in a container and connect its streams to the client."""
     if request.method not in ("GET", "POST"):
         raise not_allowed()

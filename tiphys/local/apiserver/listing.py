@@ -13,7 +13,7 @@ from tiphys.local.api.errors import ApiError
 from tiphys.local.api.registry import Kind
 from tiphys.local.apiserver import tables
 from tiphys.local.apiserver.errors import bad_request, status_of
-from tiphys.local.apiserver.requests import Target, is_true, whole_number
+from tiphys.local.apiserver.requests import RequestTarget, is_true, whole_number
 from tiphys.local.apiserver.selectors import Predicate, fields_match, labels_match
 from tiphys.local.apiserver.store import Record, Store, dump
 from tiphys.local.apiserver.watches import Renderer, WatchHub, bookmark, continue_token, event_of, line, read_continue
@@ -24,7 +24,7 @@ WRITE_SECONDS = 30.0
 """Write timeout for a watch stream. A client that stops reading for this long is disconnected."""
 
 
-def selection(request: web.Request, target: Target) -> Predicate | None:
+def selection(request: web.Request, target: RequestTarget) -> Predicate | None:
     """Return a predicate that matches objects against a request's selectors and the object name in its URL.
 
     Return None if the request selects all objects.
@@ -41,7 +41,7 @@ def selection(request: web.Request, target: Target) -> Predicate | None:
     return lambda obj: all(check(obj) for check in predicates)
 
 
-def list_objects(request: web.Request, target: Target, store: Store) -> web.Response:
+def list_objects(request: web.Request, target: RequestTarget, store: Store) -> web.Response:
     """Handle a list request, returning either a List or a Table for kubectl."""
     kind, selects = target.kind, selection(request, target)
     records = store.list_records(kind, target.namespace)
@@ -72,7 +72,7 @@ def _sort_key(record: Record) -> tuple[str, str]:
     return meta.get("namespace", ""), meta["name"]
 
 
-async def watch(request: web.Request, target: Target, store: Store, hub: WatchHub) -> web.StreamResponse:  # noqa: C901
+async def watch(request: web.Request, target: RequestTarget, store: Store, hub: WatchHub) -> web.StreamResponse:  # noqa: C901
     """Handle a watch request by sending the changes since a resource version and then streaming new ones."""
     kind, selects = target.kind, selection(request, target)
     render: Renderer = tables.event_renderer(request, kind) if tables.wants_table(request) else _raw

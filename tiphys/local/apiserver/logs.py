@@ -12,7 +12,7 @@ from aiohttp import web
 from tiphys.local.api.errors import ApiError
 from tiphys.local.apiserver.containers import log_file, select_container, status_of
 from tiphys.local.apiserver.errors import bad_request, not_allowed
-from tiphys.local.apiserver.requests import Target, is_true, whole_number
+from tiphys.local.apiserver.requests import RequestTarget, is_true, whole_number
 from tiphys.local.apiserver.store import Store
 
 _CHUNK_SIZE = 256 * 1024
@@ -20,7 +20,7 @@ _FOLLOW_INTERVAL = 0.1
 _UNSUPPORTED_OPTIONS = ("sinceSeconds", "sinceTime", "timestamps", "stream")
 
 
-async def handle_log(request: web.Request, target: Target, store: Store, home: Path) -> web.StreamResponse:  # noqa: C901
+async def handle_log(request: web.Request, target: RequestTarget, store: Store, home: Path) -> web.StreamResponse:  # noqa: C901
     if request.method != "GET":
         raise not_allowed()
     for name in _UNSUPPORTED_OPTIONS:

@@ -14,14 +14,14 @@ from aiohttp import WSMsgType, web
 from steps.clients.kube.lost_nodes import is_on_lost_node
 from tiphys.local.api.errors import ApiError
 from tiphys.local.apiserver.errors import bad_request
-from tiphys.local.apiserver.requests import Target, whole_number
+from tiphys.local.apiserver.requests import RequestTarget, whole_number
 from tiphys.local.apiserver.store import Store
 
 DATA, ERROR = b"\0", b"\1"
 _CHUNK_SIZE = 64 * 1024
 
 
-async def handle_port_forward(request: web.Request, target: Target, store: Store) -> web.StreamResponse:
+async def handle_port_forward(request: web.Request, target: RequestTarget, store: Store) -> web.StreamResponse:
     """Connect the client to a port of a pod."""
     record = store.require(target.kind, target.namespace, target.name or "")
     if not (address := (record.obj.get("status") or {}).get("podIP")):

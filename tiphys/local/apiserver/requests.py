@@ -33,7 +33,7 @@ _Loader.yaml_implicit_resolvers = {
 
 
 @dataclass(frozen=True)
-class Target:
+class RequestTarget:
     """The object or collection that a request path refers to.
 
     Attributes:
@@ -48,7 +48,7 @@ class Target:
     subresource: str | None
 
 
-def target_of(path: str) -> Target:
+def target_of(path: str) -> RequestTarget:
     """Parse a resource path under /api or /apis. Raise a 404 ApiError if no resource is served there."""
     parts = path.strip("/").split("/")
     if parts[0] == "api":
@@ -66,7 +66,7 @@ def target_of(path: str) -> Target:
     name = resource_path[1] if len(resource_path) > 1 else None
     if name is not None and kind.namespaced and namespace is None:
         raise no_such_path()
-    return Target(kind, namespace, name, resource_path[2] if len(resource_path) > 2 else None)
+    return RequestTarget(kind, namespace, name, resource_path[2] if len(resource_path) > 2 else None)
 
 
 async def read_body(request: web.Request) -> Any:

@@ -9,7 +9,7 @@ from aiohttp import web
 from tiphys.local.apiserver import patches
 from tiphys.local.apiserver.errors import bad, conflict, invalid, not_allowed
 from tiphys.local.apiserver.lifecycle import Lifecycle, copy_of
-from tiphys.local.apiserver.requests import Target, as_object, is_dry_run, read_body
+from tiphys.local.apiserver.requests import RequestTarget, as_object, is_dry_run, read_body
 from tiphys.local.apiserver.selectors import selector_text
 from tiphys.local.apiserver.verbs import answer
 
@@ -29,7 +29,7 @@ def scale_of(obj: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-async def handle_scale(request: web.Request, target: Target, lifecycle: Lifecycle) -> web.Response:
+async def handle_scale(request: web.Request, target: RequestTarget, lifecycle: Lifecycle) -> web.Response:
     kind, name = target.kind, target.name or ""
     body = await read_body(request) if request.method in ("PUT", "PATCH") else None
     record = lifecycle.store.require(kind, target.namespace, name)

@@ -20,7 +20,7 @@ from tiphys.local.apiserver.garbage_collector import GarbageCollector
 from tiphys.local.apiserver.lifecycle import NAMESPACES, Lifecycle
 from tiphys.local.apiserver.logs import handle_log
 from tiphys.local.apiserver.portforward import handle_port_forward
-from tiphys.local.apiserver.requests import LARGEST_BODY, Target, as_object, read_body, target_of
+from tiphys.local.apiserver.requests import LARGEST_BODY, RequestTarget, as_object, read_body, target_of
 from tiphys.local.apiserver.scale import handle_scale
 from tiphys.local.apiserver.store import Store, StoreBroken, dump
 from tiphys.local.apiserver.verbs import Verbs, answer
@@ -104,7 +104,7 @@ class Server:
             raise not_allowed()
         return self._discover(request, path)
 
-    async def _resource(self, request: web.Request, target: Target) -> web.StreamResponse:
+    async def _resource(self, request: web.Request, target: RequestTarget) -> web.StreamResponse:
         if target.kind.plural == "selfsubjectaccessreviews":
             return await _review(request)
         kind, subresource = target.kind, target.subresource

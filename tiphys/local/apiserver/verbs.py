@@ -9,7 +9,7 @@ from aiohttp import web
 from tiphys.local.apiserver import apply, innodbcluster, listing, patches
 from tiphys.local.apiserver.errors import bad_request, conflict, not_allowed, not_found, success, unsupported_media
 from tiphys.local.apiserver.lifecycle import Lifecycle, copy_of
-from tiphys.local.apiserver.requests import Target, as_object, delete_options, is_dry_run, is_true, read_body
+from tiphys.local.apiserver.requests import RequestTarget, as_object, delete_options, is_dry_run, is_true, read_body
 from tiphys.local.apiserver.store import dump
 from tiphys.local.apiserver.watches import WatchHub
 
@@ -25,7 +25,7 @@ class Verbs:
         self._store = lifecycle.store
         self._hub = hub
 
-    async def handle(self, request: web.Request, target: Target) -> web.StreamResponse:
+    async def handle(self, request: web.Request, target: RequestTarget) -> web.StreamResponse:
         """Dispatch a request for an object, its status or a collection."""
         method, is_named = request.method, target.name is not None
         if target.subresource is None and method == "POST" and not is_named:
@@ -44,11 +44,11 @@ class Verbs:
             return await self._patch(request, target)
         raise not_allowed()
 
-    def _get(self, request: web.Request, target: Target) -> web.Response:
+    def _get(self, request: web.Request, target: RequestTarget) -> web.Response:
         record = self._store.require(target.kind, target.namespace, target.name or "")
         return listing.get_object(request, target.kind, record)
 
-    async def _create(self, request: web.Request, target: Target) -> web.Response:
+    async def _create(self, request: web.Request, target: RequestTarget) -> web.Response:
         obj = as_object(await read_body(request))
         if target.kind.namespaced and target.namespace is None:
             raise bad_request("this kind is namespaced; send the POST request to a path under /namespaces/NAME")
@@ -56,7 +56,7 @@ class Verbs:
         created = self._lifecycle.create(target.kind, target.namespace, obj, is_dry_run(request))
         return answer(created, 201)
 
-    async def _update(self, request: web.Request, target: Target) -> web.Response:
+    async def _update(self, request: web.Request, target: RequestTarget) -> web.Response:
         obj = as_object(await read_body(request))
         _check_fields(request, target, obj)
         return answer(
@@ -70,7 +70,7 @@ class Verbs:
             )
         )
 
-    async def _patch(self, request: web.Request, target: Target) -> web.Response:
+    async def _patch(self, request: web.Request, target: RequestTarget) -> web.Response:
         media = request.content_type
         accepted = (patches.JSON, patches.MERGE, patches.STRATEGIC, patches.APPLY)
         if media not in accepted:
@@ -101,14 +101,14 @@ class Verbs:
         )
         return answer(updated)
 
-    async def _delete(self, request: web.Request, target: Target) -> web.Response:
+    async def _delete(self, request: web.Request, target: RequestTarget) -> web.Response:
         options, dry = await delete_options(request)
         deletion = self._lifecycle.delete(target.kind, target.namespace, target.name or "", options, dry)
         if deletion.gone and target.kind.plural not in _RETURNED:
             return answer(success(target.kind, deletion.obj))
         return answer(deletion.obj)
 
-    async def _delete_all(self, request: web.Request, target: Target) -> web.Response:
+    async def _delete_all(self, request: web.Request, target: RequestTarget) -> web.Response:
         options, dry = await delete_options(request)
         selects = listing.selection(request, target)
         deleted = []
@@ -126,7 +126,7 @@ def answer(obj: dict[str, Any], status: int = 200) -> web.Response:
     return web.Response(body=dump(obj), status=status, content_type="application/json")
 
 
-def _check_fields(request: web.Request, target: Target, obj: dict[str, Any]) -> None:
+def _check_fields(request: web.Request, target: RequestTarget, obj: dict[str, Any]) -> None:
     """Reject unknown fields if the kind has a schema and the client requests strict validation, as kubectl does."""
     if target.kind.plural == "innodbclusters" and request.query.get("fieldValidation") == "Strict":
         unknown = innodbcluster.unknown_fields(obj)

@@ -315,9 +315,9 @@ class Container:
     def _command(self, argv: list[str]) -> Launch:
         return exec_launch(self._view.home, self._view.pod(), self.name, argv)
 
-    def _target(self) -> probes.Target:
+    def _target(self) -> probes.ProbedContainer:
         address = (self._view.pod().get("status") or {}).get("podIP", "")
-        return probes.Target(address, self._spec, self._command)
+        return probes.ProbedContainer(address, self._spec, self._command)
 
     async def _probe(self, delay: bool) -> None:
         target = self._target()

@@ -19,7 +19,7 @@ Exec = Callable[[list[str]], Launch]
 
 
 @dataclass(frozen=True)
-class Target:
+class ProbedContainer:
     """The container that a probe checks.
 
     Attributes:
@@ -73,7 +73,7 @@ def port_number(container: Object, port: int | str) -> int:
     raise LaunchError(f"container {container['name']!r} has no port named {port!r}")
 
 
-async def check(probe: Object, target: Target) -> tuple[bool, str]:
+async def check(probe: Object, target: ProbedContainer) -> tuple[bool, str]:
     """Run a probe once. Return whether it succeeded and a message that describes the result."""
     seconds = float(probe.get("timeoutSeconds") or 1)
     try:
@@ -111,7 +111,7 @@ _SETTINGS = frozenset(
 
 
 async def watch(
-    probe: Object, target: Target, verdict: Callable[[bool, str], Awaitable[bool]], delay: bool = True
+    probe: Object, target: ProbedContainer, verdict: Callable[[bool, str], Awaitable[bool]], delay: bool = True
 ) -> None:
     """Run a probe periodically until the `verdict` callback returns False.
 
@@ -143,7 +143,7 @@ def _socket(address_info: tuple[Any, ...]) -> socket.socket:
     return connection
 
 
-async def _tcp(action: Object, target: Target) -> tuple[bool, str]:
+async def _tcp(action: Object, target: ProbedContainer) -> tuple[bool, str]:
     host = action.get("host") or target.address
     port = port_number(target.container, action["port"])
     with _socket((socket.AF_INET, socket.SOCK_STREAM, 0, "", (host, port))) as connection:
@@ -152,7 +152,7 @@ async def _tcp(action: Object, target: Target) -> tuple[bool, str]:
     return True, f"{host}:{port} is open"
 
 
-async def _http(action: Object, target: Target) -> tuple[bool, str]:
+async def _http(action: Object, target: ProbedContainer) -> tuple[bool, str]:
     host = action.get("host") or target.address
     port = port_number(target.container, action["port"])
     scheme = (action.get("scheme") or "HTTP").lower()

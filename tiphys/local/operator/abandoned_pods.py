@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from tiphys.local.operator.diagnose import Diagnosis
-from tiphys.local.operator.member import Member
+from tiphys.local.operator.member import ObservedServer
 
 DOWN = ("OFFLINE", "NO_QUORUM", "UNKNOWN")
 """Prefixes of the statuses of a cluster that has no working group."""
@@ -27,7 +27,7 @@ class AbandonedPods:
         self._released: set[str] = set()
         self._was_down = True
 
-    def leave_out(self, members: Sequence[Member], diagnosis: Diagnosis) -> list[Member]:
+    def leave_out(self, members: Sequence[ObservedServer], diagnosis: Diagnosis) -> list[ObservedServer]:
         """Return `members`, omitting any member whose pod must keep its finalizers. Call this on every reconcile."""
         deleted = [member.uid for member in members if member.deleting is not None and member.guarded]
         self._diagnosed = {uid: self._diagnosed.get(uid, diagnosis.status) for uid in deleted}
@@ -35,7 +35,7 @@ class AbandonedPods:
         omitted |= self._deleted_during_outage(members, diagnosis)
         return [member for member in members if member.uid not in omitted]
 
-    def _deleted_during_outage(self, members: Sequence[Member], diagnosis: Diagnosis) -> set[str]:
+    def _deleted_during_outage(self, members: Sequence[ObservedServer], diagnosis: Diagnosis) -> set[str]:
         """Return the UIDs of the deleted pods during whose deletion the group has not worked at any time.
 
         The previous diagnosis counts too. Locally, a server may shut down before its pod's deletion is noticed.

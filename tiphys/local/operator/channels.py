@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from tiphys.local.operator.member import Member
+from tiphys.local.operator.member import ObservedServer
 
 
 class ChannelRefusals:
@@ -20,7 +20,7 @@ class ChannelRefusals:
     def __init__(self) -> None:
         self._refused: dict[str, tuple[str, str]] = {}
 
-    def reason(self, member: Member, pod: Mapping[str, Any]) -> str:
+    def reason(self, member: ObservedServer, pod: Mapping[str, Any]) -> str:
         """Return the reason why a server cannot bootstrap or join a group now, or an empty string if it can."""
         version = pod["metadata"]["resourceVersion"]
         refused_version, reason = self._refused.pop(member.uid, ("", ""))

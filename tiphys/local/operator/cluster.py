@@ -20,7 +20,7 @@ from tiphys.local.operator.context import ClusterContext, SharedContext
 from tiphys.local.operator.decide import awaits_expulsion
 from tiphys.local.operator.diagnose import Diagnosis, diagnose, has_many_primaries
 from tiphys.local.operator.group_recovery import GroupRecovery
-from tiphys.local.operator.member import Member, from_pod, seconds_since_deletion
+from tiphys.local.operator.member import ObservedServer, from_pod, seconds_since_deletion
 from tiphys.local.operator.member_actions import MemberActions
 from tiphys.local.operator.metadata_updates import MetadataUpdates
 from tiphys.local.operator.probe import Prober
@@ -180,7 +180,7 @@ class ClusterController:
         await ensure.ensure_objects(context.kube, spec, context.shared.pace.pre_stop_seconds)
         self._ensured = (key, time.monotonic())
 
-    async def _read_members(self, pods: list[Object]) -> list[Member]:
+    async def _read_members(self, pods: list[Object]) -> list[ObservedServer]:
         unprobed = [from_pod(pod, None, seconds_since_deletion(pod)) for pod in pods]
         # Query only the servers that the sidecar has configured, because the sidecar creates the operator's account.
         addresses = {m.uid: m.address for m in unprobed if m.address and m.running and m.configured}
@@ -189,7 +189,7 @@ class ClusterController:
         views = await self._prober.ask_all(addresses, await self._context.admin_account())
         return [from_pod(pod, views.get(m.uid), m.deleting) for pod, m in zip(pods, unprobed, strict=True)]
 
-    async def _add_finalizers(self, cluster: Object, pods: list[Object], members: list[Member]) -> None:
+    async def _add_finalizers(self, cluster: Object, pods: list[Object], members: list[ObservedServer]) -> None:
         """Add finalizers to the cluster and its new pods, so that their deletion waits for the operator."""
         kube = self._context.kube
         for pod, member in zip(pods, members, strict=True):

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from tiphys.local.innodbcluster.names import group_address
 from tiphys.local.operator.diagnose import Diagnosis
-from tiphys.local.operator.member import IN_GROUP, Member
+from tiphys.local.operator.member import IN_GROUP, ObservedServer
 
 STOP_SECONDS = 10.0
 """Timeout for removing a deleted pod's server from its group. After the timeout, the server may shut down anyway."""
@@ -17,7 +17,7 @@ STOP_SECONDS = 10.0
 class Join:
     """Action that adds a member to the group. `rejoin` is true if the server has been a member before."""
 
-    member: Member
+    member: ObservedServer
     rejoin: bool
 
 
@@ -25,28 +25,28 @@ class Join:
 class Leave:
     """Action that removes a deleted pod's server from the replication group."""
 
-    member: Member
+    member: ObservedServer
 
 
 @dataclass(frozen=True)
 class AllowShutdown:
     """Action that removes the membership finalizer from a deleted pod, which lets the pod's server shut down."""
 
-    member: Member
+    member: ObservedServer
 
 
 @dataclass(frozen=True)
 class AllowDeletion:
     """Action that removes the kopf finalizer from a terminating pod, so that the pod's deletion can complete."""
 
-    member: Member
+    member: ObservedServer
 
 
 @dataclass(frozen=True)
 class SetSeeds:
     """Action that sets group_replication_group_seeds, which a member uses to rejoin after being expelled."""
 
-    member: Member
+    member: ObservedServer
     seeds: str
 
 
@@ -54,7 +54,7 @@ class SetSeeds:
 class Errant:
     """A server that must not join the group, because it has `count` errant transactions."""
 
-    member: Member
+    member: ObservedServer
     count: int
 
 
@@ -62,13 +62,13 @@ class Errant:
 class Lost:
     """A server that still considers itself a member, although the majority of the group has expelled it."""
 
-    member: Member
+    member: ObservedServer
 
 
 Action = Join | Leave | AllowShutdown | AllowDeletion | SetSeeds | Errant | Lost
 
 
-def decide(members: Sequence[Member], diagnosis: Diagnosis, deleting: bool) -> list[Action]:
+def decide(members: Sequence[ObservedServer], diagnosis: Diagnosis, deleting: bool) -> list[Action]:
     """Return the actions for a cluster's members. Bootstrapping the group is decided separately in `reboot`.
 
     `deleting` is true if the InnoDBCluster is being deleted.
@@ -86,7 +86,7 @@ def decide(members: Sequence[Member], diagnosis: Diagnosis, deleting: bool) -> l
     return actions
 
 
-def awaits_expulsion(member: Member, diagnosis: Diagnosis) -> bool:
+def awaits_expulsion(member: ObservedServer, diagnosis: Diagnosis) -> bool:
     """Return whether a restarted server is still listed in the group, and so cannot rejoin until it is expelled."""
     group, view = diagnosis.group, member.view
     if group is None or view is None or view.state != "OFFLINE":
@@ -94,7 +94,7 @@ def awaits_expulsion(member: Member, diagnosis: Diagnosis) -> bool:
     return any(peer.uuid == view.uuid for peer in group.peers)
 
 
-def _decide_for_deleted(member: Member, diagnosis: Diagnosis, deleting: bool) -> Action | None:
+def _decide_for_deleted(member: ObservedServer, diagnosis: Diagnosis, deleting: bool) -> Action | None:
     assert member.deleting is not None
     if not member.guarded:
         return AllowDeletion(member) if member.held else None
@@ -118,7 +118,7 @@ def seeds(addresses: Iterable[str]) -> str:
     return ",".join(sorted(group_address(address) for address in addresses))
 
 
-def _decide_for_joining(member: Member, diagnosis: Diagnosis) -> Action | None:
+def _decide_for_joining(member: ObservedServer, diagnosis: Diagnosis) -> Action | None:
     group, view = diagnosis.group, member.view
     if group is None or view is None or not member.configured or view.starting or view.rejoining:
         return None

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from tiphys.local.innodbcluster.metadata import Instance
-from tiphys.local.operator.member import IN_GROUP, Member, View
+from tiphys.local.operator.member import IN_GROUP, ObservedServer, View
 
 
 @dataclass(frozen=True)
@@ -42,7 +42,7 @@ def _primary(view: View) -> str | None:
     return found[0] if len(found) == 1 else None
 
 
-def diagnose(members: Sequence[Member], created: bool, deleting: bool) -> Diagnosis:
+def diagnose(members: Sequence[ObservedServer], created: bool, deleting: bool) -> Diagnosis:
     """Determine a cluster's status.
 
     Args:
@@ -70,11 +70,11 @@ def diagnose(members: Sequence[Member], created: bool, deleting: bool) -> Diagno
     return Diagnosis(_status(members, group, len(primaries)), group, primary, online)
 
 
-def has_many_primaries(members: Sequence[Member]) -> bool:
+def has_many_primaries(members: Sequence[ObservedServer]) -> bool:
     return any(sum(peer.role == "PRIMARY" for peer in member.view.peers) > 1 for member in members if member.view)
 
 
-def observed_states(members: Sequence[Member], diagnosis: Diagnosis) -> dict[str, str]:
+def observed_states(members: Sequence[ObservedServer], diagnosis: Diagnosis) -> dict[str, str]:
     """Return each server's state, by pod UID. The cluster status is updated only when one of these states changes.
 
     The cluster status can lag by half a minute, for two reasons. First, a failed member's state changes only when its
@@ -108,7 +108,7 @@ def _group(quorum_views: Sequence[View], primaries: set[str]) -> View | None:
     return candidates[0] if candidates else None
 
 
-def _status(members: Sequence[Member], group: View | None, primaries: int) -> str:
+def _status(members: Sequence[ObservedServer], group: View | None, primaries: int) -> str:
     states = {peer.uuid: peer.state for peer in group.peers} if group else {}
     addresses = {peer.address for peer in group.peers} if group else set()
     registered = {item.uuid for item in group.metadata.instances} if group and group.metadata else set()

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Sequence
 
 from tiphys.local.operator.diagnose import Diagnosis
-from tiphys.local.operator.member import IN_GROUP, Member
+from tiphys.local.operator.member import IN_GROUP, ObservedServer
 
 
 class GroupMonitor:
@@ -33,7 +33,7 @@ class GroupMonitor:
         """Reset the monitor so that it attaches to the next primary. Call this when bootstrapping the group."""
         self._followed_server, self._last_view, self._deaf_until = None, None, 0.0
 
-    def has_news(self, members: Sequence[Member], diagnosis: Diagnosis) -> bool:
+    def has_news(self, members: Sequence[ObservedServer], diagnosis: Diagnosis) -> bool:
         """Return whether there is a new group view that Oracle's operator would have been notified of."""
         if self._followed_server and self._followed_server not in {
             (member.uid, member.restarts) for member in members if member.running

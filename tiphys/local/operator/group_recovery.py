@@ -16,7 +16,7 @@ from tiphys.local.innodbcluster.sql import SqlError
 from tiphys.local.operator import group, quorum, reboot
 from tiphys.local.operator.context import ClusterContext
 from tiphys.local.operator.diagnose import Diagnosis
-from tiphys.local.operator.member import Member
+from tiphys.local.operator.member import ObservedServer
 from tiphys.local.operator.publish import add_finalizer
 from tiphys.local.operator.rejoin import STUCK_TEXT
 
@@ -42,7 +42,7 @@ class GroupRecovery:
         cluster: Object,
         spec: ClusterSpec,
         pods: Sequence[Object],
-        members: Sequence[Member],
+        members: Sequence[ObservedServer],
         diagnosis: Diagnosis,
         created: bool,
     ) -> None:
@@ -94,7 +94,7 @@ class GroupRecovery:
             await context.reporter.record_event(cluster, "BootstrapFailed", text, "Warning")
         context.wake.set()
 
-    async def _report_failed_reboot(self, cluster: Object, seed: Member, error: str) -> None:
+    async def _report_failed_reboot(self, cluster: Object, seed: ObservedServer, error: str) -> None:
         if time.monotonic() < self._retry_at:
             return
         self._retry_at = time.monotonic() + REBOOT_RETRY_SECONDS
@@ -120,17 +120,19 @@ class GroupRecovery:
             meta["resourceVersion"] = version
         await self._context.kube.patch("innodbclusters", spec.name, {"metadata": meta}, spec.namespace)
 
-    def restore_quorum(self, cluster: Object, members: Sequence[Member], diagnosis: Diagnosis) -> None:
+    def restore_quorum(self, cluster: Object, members: Sequence[ObservedServer], diagnosis: Diagnosis) -> None:
         """Start a task that forces a quorum if the group has lost it and `quorum.choose_survivor` allows it."""
         if survivor := quorum.choose_survivor(members, diagnosis):
             self._context.start_task("quorum", partial(self._force_quorum, cluster, survivor))
 
-    async def _force_quorum(self, cluster: Object, survivor: Member) -> None:
+    async def _force_quorum(self, cluster: Object, survivor: ObservedServer) -> None:
         text = f"Restoring quorum of cluster from {survivor.name}"
         await self._context.reporter.record_event(cluster, "RestoreQuorum", text)
         await self._context.in_thread(quorum.force_quorum, survivor.address, await self._context.admin_account())
 
-    def end_stuck_group(self, cluster: Object, members: Sequence[Member], diagnosis: Diagnosis, expected: int) -> None:
+    def end_stuck_group(
+        self, cluster: Object, members: Sequence[ObservedServer], diagnosis: Diagnosis, expected: int
+    ) -> None:
         """If a group keeps rejecting a member's joins, start a task that stops the group so that it can be rebooted."""
         busy = any(member.uid in self._context.tasks for member in members)
         if not busy and self._context.rejoins.is_stuck(members, diagnosis, expected):

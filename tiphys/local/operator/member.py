@@ -87,7 +87,7 @@ class View:
 
 
 @dataclass(frozen=True)
-class Member:
+class ObservedServer:
     """A server pod and the state reported by its MySQL server.
 
     Attributes:
@@ -134,12 +134,12 @@ def seconds_since_deletion(pod: Mapping[str, Any]) -> float | None:
     return max(0.0, time.time() - (due - grace))
 
 
-def from_pod(pod: Mapping[str, Any], view: View | None, deleting: float | None) -> Member:
+def from_pod(pod: Mapping[str, Any], view: View | None, deleting: float | None) -> ObservedServer:
     meta, status = pod["metadata"], pod.get("status") or {}
     containers = {item["name"]: item for item in status.get("containerStatuses") or []}
     server = containers.get("mysql") or {}
     finalizers = meta.get("finalizers") or []
-    return Member(
+    return ObservedServer(
         name=meta["name"],
         uid=meta["uid"],
         ordinal=int(meta["name"].rpartition("-")[2]),

@@ -13,7 +13,7 @@ from tiphys.local.operator.context import ClusterContext
 from tiphys.local.operator.decide import AllowDeletion, AllowShutdown, Errant, Join, Leave, Lost, SetSeeds, decide
 from tiphys.local.operator.diagnose import Diagnosis
 from tiphys.local.operator.group_recovery import END_GROUP
-from tiphys.local.operator.member import Member
+from tiphys.local.operator.member import ObservedServer
 from tiphys.local.operator.publish import add_finalizer, remove_finalizers
 from tiphys.local.operator.registration import join_error
 
@@ -29,10 +29,10 @@ class MemberActions:
         self,
         cluster: Object,
         pods: Sequence[Object],
-        members: Sequence[Member],
+        members: Sequence[ObservedServer],
         diagnosis: Diagnosis,
         deleting: bool,
-        new: Sequence[Member],
+        new: Sequence[ObservedServer],
     ) -> None:
         """Start tasks for the actions that `decide` returns, skipping any that are running or must wait.
 
@@ -78,7 +78,7 @@ class MemberActions:
                     work = partial(context.reporter.record_event, cluster, "ErrantTransactions", text, "Warning")
                     context.start_task("errant", work)
 
-    def _is_busy(self, members: Sequence[Member], diagnosis: Diagnosis) -> bool:
+    def _is_busy(self, members: Sequence[ObservedServer], diagnosis: Diagnosis) -> bool:
         """Return whether a join must wait, because the operator adds only one member at a time."""
         tasks = self._context.tasks
         working = END_GROUP in tasks or any(member.uid in tasks for member in members)
@@ -102,12 +102,12 @@ class MemberActions:
             context.registrations.joins(member.view.uuid, diagnosis.primary)
         await context.in_thread(context.rejoins.join, member, admin, recovery, peers, clone)
 
-    async def _leave(self, cluster: Object, member: Member, reason: str, timeout: int) -> None:
+    async def _leave(self, cluster: Object, member: ObservedServer, reason: str, timeout: int) -> None:
         context = self._context
         await context.reporter.record_event(cluster, "Leave", f"Removing {member.name} from the group {reason}")
         await context.in_thread(group.leave, member.address, await context.admin_account(), timeout)
         if member.deleting is not None:
             await context.in_thread(group._finish_removal, member.address, await context.admin_account())
 
-    async def _set_seeds(self, member: Member, seeds: str) -> None:
+    async def _set_seeds(self, member: ObservedServer, seeds: str) -> None:
         await self._context.in_thread(group.set_seeds, member.address, await self._context.admin_account(), seeds)

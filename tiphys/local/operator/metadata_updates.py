@@ -17,12 +17,12 @@ from tiphys.local.innodbcluster.spec import ClusterSpec
 from tiphys.local.operator import group
 from tiphys.local.operator.context import ClusterContext
 from tiphys.local.operator.diagnose import Diagnosis
-from tiphys.local.operator.member import Member
+from tiphys.local.operator.member import ObservedServer
 
 
 def desired_metadata(
     current: ClusterMetadata,
-    members: Sequence[Member],
+    members: Sequence[ObservedServer],
     diagnosis: Diagnosis,
     router_pods: Iterable[Mapping[str, Any]],
     due: Set[str] = frozenset(),
@@ -93,7 +93,7 @@ class MetadataUpdates:
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
 
-    def start(self, spec: ClusterSpec, members: Sequence[Member], diagnosis: Diagnosis) -> None:
+    def start(self, spec: ClusterSpec, members: Sequence[ObservedServer], diagnosis: Diagnosis) -> None:
         """Start a task that creates or updates the cluster metadata if it is missing or out of date."""
         context = self._context
         primary = next((m for m in members if m.view and m.view.uuid == diagnosis.primary), None)
@@ -122,7 +122,7 @@ class MetadataUpdates:
         await self._context.in_thread(group.update_metadata, address, admin, spec.group_name, current, desired)
 
     async def restart_lost_routers(
-        self, cluster: Mapping[str, Any], members: Sequence[Member], diagnosis: Diagnosis
+        self, cluster: Mapping[str, Any], members: Sequence[ObservedServer], diagnosis: Diagnosis
     ) -> None:
         """Delete the Router pods that have not reconnected since the group was restarted."""
         context = self._context

@@ -12,10 +12,10 @@ from tiphys.local.api.errors import NotFound
 from tiphys.local.api.timestamps import now
 from tiphys.local.innodbcluster import names
 from tiphys.local.operator.diagnose import Diagnosis
-from tiphys.local.operator.member import Member, View, condition
+from tiphys.local.operator.member import ObservedServer, View, condition
 
 
-def membership(member: Member, group: View | None) -> dict[str, Any] | None:
+def membership(member: ObservedServer, group: View | None) -> dict[str, Any] | None:
     """Return the data for a pod's membership annotation, without timestamps.
 
     Return None if the server is down or the group does not list it. The pod is then left unchanged, so a killed primary
@@ -34,7 +34,7 @@ def membership(member: Member, group: View | None) -> dict[str, Any] | None:
     }
 
 
-async def publish_member(kube: Kube, pod: Mapping[str, Any], member: Member, diagnosis: Diagnosis) -> None:
+async def publish_member(kube: Kube, pod: Mapping[str, Any], member: ObservedServer, diagnosis: Diagnosis) -> None:
     """Update a member's role label, membership annotation and readiness gate if they have changed."""
     meta = pod["metadata"]
     annotations = meta.get("annotations") or {}
@@ -63,7 +63,7 @@ async def publish_member(kube: Kube, pod: Mapping[str, Any], member: Member, dia
         await set_condition(kube, pod, names.GATE_READY, online, info["status"].capitalize())
 
 
-async def publish_creation(kube: Kube, pod: Mapping[str, Any], member: Member, diagnosis: Diagnosis) -> None:
+async def publish_creation(kube: Kube, pod: Mapping[str, Any], member: ObservedServer, diagnosis: Diagnosis) -> None:
     """Annotate a new server's pod as being set up. Remove the annotation once the server is in the metadata."""
     meta = pod["metadata"]
     annotated = names.ANNOTATION_CREATION in (meta.get("annotations") or {})

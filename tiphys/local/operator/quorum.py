@@ -16,12 +16,12 @@ from tiphys.local.innodbcluster.sql import Session, SqlError
 from tiphys.local.operator.decide import seeds
 from tiphys.local.operator.diagnose import Diagnosis
 from tiphys.local.operator.group import CLEAR_FORCED_MEMBERS, START_SECONDS, GroupError
-from tiphys.local.operator.member import IN_GROUP, Member
+from tiphys.local.operator.member import IN_GROUP, ObservedServer
 
 CLEAR_SECONDS = 30.0
 
 
-def choose_survivor(members: Sequence[Member], diagnosis: Diagnosis) -> Member | None:
+def choose_survivor(members: Sequence[ObservedServer], diagnosis: Diagnosis) -> ObservedServer | None:
     """Return the member on which to force a quorum, or None if a quorum should not be forced now."""
     if diagnosis.status != "NO_QUORUM":
         return None
@@ -33,7 +33,7 @@ def choose_survivor(members: Sequence[Member], diagnosis: Diagnosis) -> Member |
     return max(online, key=lambda m: (_reachable_count(m), -m.ordinal))
 
 
-def _reachable_count(member: Member) -> int:
+def _reachable_count(member: ObservedServer) -> int:
     return sum(peer.state in IN_GROUP for peer in member.view.peers) if member.view else 0
 
 

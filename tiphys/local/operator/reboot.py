@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from tiphys.local.operator.member import Member
+from tiphys.local.operator.member import ObservedServer
 
 SILENT_SERVER_TIMEOUT = 120.0
 """Seconds to wait for all stopped servers to start again before reporting that the group cannot be rebooted."""
@@ -31,7 +31,7 @@ class BootstrapIntent:
 class StartGroup:
     """The decision to bootstrap the group on `member`."""
 
-    member: Member
+    member: ObservedServer
 
 
 @dataclass(frozen=True)
@@ -43,7 +43,11 @@ class Wait:
 
 
 def choose_seed(  # noqa: C901
-    members: Sequence[Member], expected: int, created: bool, intent: BootstrapIntent | None, outage_seconds: float
+    members: Sequence[ObservedServer],
+    expected: int,
+    created: bool,
+    intent: BootstrapIntent | None,
+    outage_seconds: float,
 ) -> StartGroup | Wait:
     """Return the server that should bootstrap the group, or the reason to wait.
 
@@ -84,7 +88,7 @@ def choose_seed(  # noqa: C901
     return _most_advanced(candidates, members)
 
 
-def reboot_error(seed: Member, members: Sequence[Member]) -> str:
+def reboot_error(seed: ObservedServer, members: Sequence[ObservedServer]) -> str:
     """Return the error with which MySQL Shell would fail to reboot the group from `seed`, or an empty string.
 
     The reboot fails if a server in the cluster metadata was replaced by an empty one (observed with 9.3.0-2.2.4).
@@ -95,7 +99,7 @@ def reboot_error(seed: Member, members: Sequence[Member]) -> str:
     return empty and f"MySQL Shell error 51002: the cluster metadata lists {empty}, which is now an empty server"
 
 
-def _blocked_by(intent: BootstrapIntent | None, members: Sequence[Member]) -> Wait | None:
+def _blocked_by(intent: BootstrapIntent | None, members: Sequence[ObservedServer]) -> Wait | None:
     """Return a `Wait` if the server previously chosen to bootstrap the group is running but not responding."""
     if intent is None:
         return None
@@ -105,14 +109,14 @@ def _blocked_by(intent: BootstrapIntent | None, members: Sequence[Member]) -> Wa
     return None
 
 
-def _missing(members: Sequence[Member], expected: int) -> list[tuple[str, bool]]:
+def _missing(members: Sequence[ObservedServer], expected: int) -> list[tuple[str, bool]]:
     """Return the servers that did not respond, each as its name and whether its mysqld process is running."""
     ordinals = {member.ordinal for member in members}
     missing = [(f"ordinal {ordinal}", False) for ordinal in range(expected) if ordinal not in ordinals]
     return missing + [(m.name, m.running) for m in members if m.view is None or not m.configured]
 
 
-def _most_advanced(candidates: Sequence[Member], members: Sequence[Member]) -> StartGroup | Wait:
+def _most_advanced(candidates: Sequence[ObservedServer], members: Sequence[ObservedServer]) -> StartGroup | Wait:
     """Choose a bootstrap candidate that has every responding server's transactions, or return a `Wait` if none has."""
     answered = [m for m in members if m.view]
     for candidate in sorted(candidates, key=lambda m: m.ordinal):

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 
 from tiphys.local.innodbcluster.metadata import ClusterMetadata
 from tiphys.local.operator.diagnose import Diagnosis
-from tiphys.local.operator.member import Member
+from tiphys.local.operator.member import ObservedServer
 
 RETRY_SECONDS = 60.0
 """Delay before retrying to add a member to the cluster metadata.
@@ -70,7 +70,7 @@ class Registrations:
         """Record that a server is starting to join the group, and which server is the primary at that time."""
         self._new_members[uuid] = _Newcomer(primary)
 
-    def due(self, members: Sequence[Member], diagnosis: Diagnosis, metadata: ClusterMetadata) -> frozenset[str]:
+    def due(self, members: Sequence[ObservedServer], diagnosis: Diagnosis, metadata: ClusterMetadata) -> frozenset[str]:
         """Return the UUIDs of the members that should be added to the cluster metadata now."""
         registered = {item.uuid for item in metadata.instances}
         states = {peer.uuid: peer.state for peer in diagnosis.group.peers} if diagnosis.group else {}
@@ -89,7 +89,7 @@ class Registrations:
         return now - newcomer.online_since >= self._register_seconds
 
 
-def join_error(member: Member, diagnosis: Diagnosis) -> str:
+def join_error(member: ObservedServer, diagnosis: Diagnosis) -> str:
     """Return the error with which MySQL Shell would refuse to add a server to the cluster, or an empty string.
 
     A pod always has the same server_id. If its volume was replaced but the operator did not handle the pod's deletion,

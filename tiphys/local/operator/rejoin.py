@@ -22,7 +22,7 @@ from tiphys.local.innodbcluster.sql import Session, SqlError
 from tiphys.local.operator import group
 from tiphys.local.operator.decide import Join, Lost
 from tiphys.local.operator.diagnose import Diagnosis
-from tiphys.local.operator.member import IN_GROUP, Member, View
+from tiphys.local.operator.member import IN_GROUP, ObservedServer, View
 
 FIRST_PAUSE = 1.0
 LONGEST_PAUSE = 30.0
@@ -98,7 +98,7 @@ class RejoinAttempts:
         """
         return self._has_lasted(lost.member, LOST_SECONDS)
 
-    def _has_lasted(self, member: Member, seconds: float) -> bool:
+    def _has_lasted(self, member: ObservedServer, seconds: float) -> bool:
         """Record the server's current state, and return whether it has been in that state for `seconds`."""
         key, now = f"{member.uid} {member.view.state if member.view else ''}", self._now()
         first, last = self._state_times.get(key, (now, now))
@@ -107,7 +107,9 @@ class RejoinAttempts:
         self._state_times[key] = (first, now)
         return now - first >= seconds
 
-    def join(self, member: Member, admin: Account, recovery: Account, peers: Sequence[str], clone: bool) -> None:
+    def join(
+        self, member: ObservedServer, admin: Account, recovery: Account, peers: Sequence[str], clone: bool
+    ) -> None:
         """Join a member to the group of `peers` with `group.join` and record the outcome. This call blocks.
 
         Raises:
@@ -143,7 +145,7 @@ class RejoinAttempts:
         elif failed.refused_since is None:
             failed.refused_since = self._now() - seconds
 
-    def is_stuck(self, members: Sequence[Member], diagnosis: Diagnosis, expected: int) -> bool:
+    def is_stuck(self, members: Sequence[ObservedServer], diagnosis: Diagnosis, expected: int) -> bool:
         """Return whether the group is stuck and can be restarted without losing data.
 
         The group is stuck if it has been rejecting one server's join attempts for `STUCK_SECONDS`. This check applies

@@ -14,7 +14,7 @@ from tiphys.local.innodbcluster import names
 from tiphys.local.operator import quorum
 from tiphys.local.operator.diagnose import Diagnosis, observed_states
 from tiphys.local.operator.group_monitor import GroupMonitor
-from tiphys.local.operator.member import Member
+from tiphys.local.operator.member import ObservedServer
 from tiphys.local.operator.publish import publish_creation, publish_member, publish_status
 
 log = logging.getLogger(__name__)
@@ -44,7 +44,7 @@ class StatusReporter:
         self,
         obj: Mapping[str, Any],
         pods: Sequence[Mapping[str, Any]],
-        members: Sequence[Member],
+        members: Sequence[ObservedServer],
         diagnosis: Diagnosis,
     ) -> None:
         """Publish the group's state on the server pods and update the cluster's status."""
@@ -60,7 +60,9 @@ class StatusReporter:
                 await publish_creation(self._kube, pod, member, diagnosis)
         await self._report_status(obj, members, diagnosis)
 
-    async def _report_status(self, obj: Mapping[str, Any], members: Sequence[Member], diagnosis: Diagnosis) -> None:
+    async def _report_status(
+        self, obj: Mapping[str, Any], members: Sequence[ObservedServer], diagnosis: Diagnosis
+    ) -> None:
         """Update the cluster's status if the state of any server has changed."""
         states = observed_states(members, diagnosis)
         created = bool((obj.get("status") or {}).get("createTime"))

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from steps.backups.binlogs.impact.catalog import Catalog, Step, Table
 from steps.backups.binlogs.impact.differences import key_of
-from steps.backups.binlogs.impact.row_changes import Change, described_by, referenced_columns
+from steps.backups.binlogs.impact.row_changes import RowChange, described_by, referenced_columns
 from steps.backups.binlogs.impact.script import RowRule
 from steps.backups.binlogs.statements.definition import ForeignKey
 from steps.clients.mysql.binlog.events import Event
@@ -82,6 +82,6 @@ class ReplacedRows:
         return bool(inserted & removed - {None})
 
 
-def _changes(table: Table, event: Event, layout: TableMap, checksum_bytes: int) -> Iterator[Change]:
+def _changes(table: Table, event: Event, layout: TableMap, checksum_bytes: int) -> Iterator[RowChange]:
     if definition := described_by(table, layout):
-        yield from (Change.of(row, definition) for row in read_rows(event, layout, checksum_bytes))
+        yield from (RowChange.of(row, definition) for row in read_rows(event, layout, checksum_bytes))

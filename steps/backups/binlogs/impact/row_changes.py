@@ -18,7 +18,7 @@ from steps.clients.mysql.binlog.scanner import Handling
 from steps.clients.mysql.tokens import Name
 
 
-class Change(NamedTuple):
+class RowChange(NamedTuple):
     """A change to one row, with values keyed by column ID. `after` also includes the unchanged values from `before`."""
 
     before: Values | None
@@ -26,7 +26,7 @@ class Change(NamedTuple):
     changed: frozenset[str]
 
     @classmethod
-    def of(cls, row: Row, table: Definition) -> Change:
+    def of(cls, row: Row, table: Definition) -> RowChange:
         """Convert a decoded row, dropping its trailing hidden columns."""
         ids = [column.id for column in table.columns]
         before, after = (
@@ -141,7 +141,7 @@ class RowChanges:
                 table.rows.unknown_missing = table.rows.unknown_extra = True
                 self._forget_routes()
             return
-        changes = (Change.of(row, definition) for row in read_rows(event, layout, checksum_bytes))
+        changes = (RowChange.of(row, definition) for row in read_rows(event, layout, checksum_bytes))
         may_be_cascade = kind == "delete" and not hidden_cascades
         omitted = self._apply_rows(step, name, definition, changes, may_be_cascade)
         if not step.skipped and (reason := lost_values(table, kind)):
@@ -164,7 +164,7 @@ class RowChanges:
             table.conflict(step.gtid, f"writes rows that may reference rows of {lost[0]} that are not in the copy")
 
     def _apply_rows(
-        self, step: Step, name: Name, definition: Definition, changes: Iterable[Change], may_be_cascade: bool
+        self, step: Step, name: Name, definition: Definition, changes: Iterable[RowChange], may_be_cascade: bool
     ) -> set[int]:
         """Follow the changes of one event, and return the indexes of those that the copy does not get."""
         table = self._catalog.source[name]
@@ -242,7 +242,7 @@ class RowChanges:
             for name in [name for name, table in self._catalog.copy.items() if table is child]:
                 self._record_cascades(step, name, "delete" if deletes else "update", seen | {child})
 
-    def _check_cascade(self, step: Step, table: Table, definition: Definition, delete: Change) -> bool:
+    def _check_cascade(self, step: Step, table: Table, definition: Definition, delete: RowChange) -> bool:
         """Return whether a delete may be the logged cascade from a parent that the row has only on the source.
 
         If so, the conflict includes the descendants, because their cascades precede this event and are applied.
@@ -257,7 +257,7 @@ class RowChanges:
                 return True
         return False
 
-    def _apply(self, step: Step, name: Name, table: Table, definition: Definition, change: Change) -> bool:
+    def _apply(self, step: Step, name: Name, table: Table, definition: Definition, change: RowChange) -> bool:
         """Return whether a row change can be applied to the restored copy. Any conflict is recorded on the table."""
         rows, (before, after, changed) = table.rows, change
         key = key_of(before, definition.key)
@@ -276,7 +276,7 @@ class RowChanges:
                 table.conflict(step.gtid, "updates values that a skipped transaction changed, and may be based on them")
         return True
 
-    def _blocking_reason(self, step: Step, name: Name, table: Table, definition: Definition, change: Change) -> str:
+    def _blocking_reason(self, step: Step, name: Name, table: Table, definition: Definition, change: RowChange) -> str:
         """Return the reason why a row change must be omitted, or an empty string."""
         rows, (before, after, changed) = table.rows, change
         if before is not None and rows.unknown_missing:

@@ -150,7 +150,7 @@ def refusal(
 
 
 @dataclass(frozen=True, kw_only=True)
-class _Survey:
+class _OldVolumes:
     """The state of pod 0, of the group's members and of the other servers with old volumes, by pod.
 
     Attributes:
@@ -164,7 +164,7 @@ class _Survey:
     group: Sequence[str]
 
     @classmethod
-    def read(cls, servers: Mapping[str, OldServer], logins: Mapping[str, bool | None]) -> _Survey:
+    def read(cls, servers: Mapping[str, OldServer], logins: Mapping[str, bool | None]) -> _OldVolumes:
         states = {pod: server.state() for pod, server in servers.items()}
         gtids = {pod: executed for pod, (executed, _) in states.items()}
         group = [pod for pod, (_, in_group) in states.items() if in_group]
@@ -235,7 +235,7 @@ class OldVolumes:
             return f"waiting for a response from {', '.join(unanswered)} (data of an earlier cluster)"
         if all(logins.values()):
             return ""
-        survey = _Survey.read(servers, logins)
+        survey = _OldVolumes.read(servers, logins)
         if survey.has_earlier_group and not snapshot.cluster.is_initialized:
             return _stop_group([servers[pod] for pod in survey.group], snapshot)
         if pending := self._preserve_transactions(survey, first):
@@ -243,7 +243,7 @@ class OldVolumes:
         self._admit_operator(survey, first, operator)
         return "waiting for the operator's next attempt, due within 30 s"
 
-    def _preserve_transactions(self, survey: _Survey, first: str) -> str:
+    def _preserve_transactions(self, survey: _OldVolumes, first: str) -> str:
         """Return an empty string once the operator can overwrite the other servers without losing a transaction."""
         if empty := [pod for pod in survey.unprepared if not survey.gtids[pod]]:
             # A server without any transactions had an empty volume, and is still being initialized.
@@ -258,7 +258,7 @@ class OldVolumes:
             raise refusal(missing, sources[0], ahead, self.kube.namespace)
         return ""
 
-    def _admit_operator(self, survey: _Survey, first: str, operator: Credentials) -> None:
+    def _admit_operator(self, survey: _OldVolumes, first: str, operator: Credentials) -> None:
         for pod in sorted(survey.unprepared, key=lambda pod: pod == first):
             server = survey.servers[pod]
             if server.accepts_login(self.root) is False:  # The new cluster's Secret has another password.

@@ -13,7 +13,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.metadata import Meta
 from steps.cluster.model.client import Kube
-from steps.cluster.operations.repair.plan import Kind, Plan
+from steps.cluster.operations.repair.plan import Kind, RepairPlan
 from steps.cluster.operations.repair.state import Status, Survey
 
 ANNOTATION = "tiphys.dev/rejoin-failed"
@@ -24,7 +24,7 @@ def record_failed_rejoin(kube: Kube, survey: Survey, pod: str) -> None:
         kube.annotate("pods", pod, {ANNOTATION: _digest(survey.servers[pod])})
 
 
-def failed_rejoins(survey: Survey, plan: Plan, pods: Sequence[Object]) -> list[str]:
+def failed_rejoins(survey: Survey, plan: RepairPlan, pods: Sequence[Object]) -> list[str]:
     """Return the servers that `plan` would rejoin to a running group, although an earlier repair failed at that."""
     recorded = {pod.name: pod.annotations.get(ANNOTATION) for pod in map(Meta, pods)}
     # The plan waits for a server on which the operator is making an attempt of its own.

@@ -91,7 +91,7 @@ class Outsider:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Plan:
+class RepairPlan:
     """The remaining actions of a repair. Only the first is taken before the next survey.
 
     Attributes:
@@ -113,7 +113,7 @@ class Plan:
     refusals: tuple[str, ...] = ()
     may_clear: bool = False
     spreads: tuple[str, ...] = ()
-    choices: tuple[tuple[Request, Plan], ...] = ()
+    choices: tuple[tuple[Request, RepairPlan], ...] = ()
     loss_kinds: tuple[str, ...] = ()
 
 
@@ -139,7 +139,7 @@ class _Loss:
         return cls(text=f"{holder} has {describe_gtids(gtids)} {clause}", kind=f"{holder} has transactions {clause}")
 
 
-def _with_losses(plan: Plan, losses: Sequence[_Loss], spreads: Sequence[_Loss] = ()) -> Plan:
+def _with_losses(plan: RepairPlan, losses: Sequence[_Loss], spreads: Sequence[_Loss] = ()) -> RepairPlan:
     return replace(
         plan,
         losses=tuple(each.text for each in losses),
@@ -148,7 +148,7 @@ def _with_losses(plan: Plan, losses: Sequence[_Loss], spreads: Sequence[_Loss] =
     )
 
 
-def make_plan(survey: Survey, request: Request) -> Plan:
+def make_plan(survey: Survey, request: Request) -> RepairPlan:
     """Return the plan for a cluster. A plan that has refusals must not be carried out."""
     plan = _plan_group(survey, request)
     if fence.is_fenced(survey) and not request.lifts_fence:
@@ -156,20 +156,20 @@ def make_plan(survey: Survey, request: Request) -> Plan:
     return plan
 
 
-def _plan_group(survey: Survey, request: Request) -> Plan:
+def _plan_group(survey: Survey, request: Request) -> RepairPlan:
     servers, groups = survey.servers, survey.groups
     # The server with the most transactions has the newest copy of the metadata.
     newest = max(servers.values(), key=lambda status: len(status.held), default=None)
     advice = "repair it with MySQL Shell, which also restores its replication channel"
     if newest and (reasons := newest.cluster_set.replica_refusals(survey.cluster, advice)):
-        return Plan(situation="the cluster is a replica cluster", refusals=tuple(reasons))
+        return RepairPlan(situation="the cluster is a replica cluster", refusals=tuple(reasons))
     confirmed = {uuid for group in groups for pod in group for uuid in servers[pod].peers}
     if doubtful := [pod for pod, status in servers.items() if status.view.has_quorum and status.uuid not in confirmed]:
         reason = (
             f"{join_names(doubtful)} reports a quorum with members that do not confirm it, so a group may be running: "
             "check the network between this step and the servers, and run again"
         )
-        return Plan(situation="the members disagree about the group", refusals=(reason,), may_clear=True)
+        return RepairPlan(situation="the members disagree about the group", refusals=(reason,), may_clear=True)
     if len(groups) > 1:
         return _end_split(survey, request)
     if groups:
@@ -181,11 +181,11 @@ def _plan_group(survey: Survey, request: Request) -> Plan:
     has_errant = any(find_errant(survey, pod) for pod in servers)
     if plan.refusals and not has_errant and (releases := _releases(survey, delay=0)):
         situation = f"{plan.situation}. Pods are stuck in Terminating; the plan is made again after they are replaced"
-        return Plan(situation=situation, actions=tuple(releases))
+        return RepairPlan(situation=situation, actions=tuple(releases))
     return plan
 
 
-def _end_split(survey: Survey, request: Request) -> Plan:
+def _end_split(survey: Survey, request: Request) -> RepairPlan:
     """Plan for several groups that each have quorum. They use the same GTIDs, so their sets cannot be compared."""
     situation = f"separate groups are running: {' and '.join(f'({join_names(group)})' for group in survey.groups)}"
     kept = next((group for group in survey.groups if request.winner in group), None)
@@ -194,22 +194,22 @@ def _end_split(survey: Survey, request: Request) -> Plan:
             f"{situation}, and each may have accepted writes: back up each one, then set from=POD to a member of the "
             "group to keep"
         )
-        return Plan(situation=situation, refusals=(reason,), may_clear=True)
+        return RepairPlan(situation=situation, refusals=(reason,), may_clear=True)
     # Stop the primaries last, so that no other member is elected and accepts writes.
     others = [pod for group in survey.groups if group != kept for pod in group]
     others.sort(key=lambda pod: survey.servers[pod].is_primary)
-    plan = Plan(situation=situation, source=request.winner, actions=tuple(_exclude(pod) for pod in others))
+    plan = RepairPlan(situation=situation, source=request.winner, actions=tuple(_exclude(pod) for pod in others))
     loss = _Loss.unknown(f"everything that was written to {join_names(others)} since the groups separated is lost")
     return _with_losses(plan, [loss])
 
 
-def _complete_group(survey: Survey, request: Request, group: list[str]) -> Plan:
+def _complete_group(survey: Survey, request: Request, group: list[str]) -> RepairPlan:
     """Plan for one group that has quorum."""
     primary = survey.primary_of(group)
     if not primary or survey.servers[primary].backlog:
         wait = Action(Kind.WAIT, "", "wait until a primary has applied its relay log and accepts writes")
         situation = "the group has quorum, but no member accepts writes"
-        return Plan(situation=situation, is_running=True, actions=(*_resets(survey), wait))
+        return RepairPlan(situation=situation, is_running=True, actions=(*_resets(survey), wait))
     status = survey.servers[primary]
     if status.commits_hang:
         return _restart_stuck_group(survey, primary)
@@ -238,7 +238,7 @@ def _complete_group(survey: Survey, request: Request, group: list[str]) -> Plan:
     situation = f"the group is running with primary {primary}"
     if status.rejects_members:
         situation += ", but rejects members that try to join. If a write hangs, the repair first restarts the group"
-    plan = Plan(
+    plan = RepairPlan(
         situation=situation,
         source=primary,
         is_running=True,
@@ -249,21 +249,21 @@ def _complete_group(survey: Survey, request: Request, group: list[str]) -> Plan:
     return _with_losses(plan, _known_losses(survey, primary, outside))
 
 
-def _await_forced_quorum(survey: Survey, pod: str) -> Plan:
+def _await_forced_quorum(survey: Survey, pod: str) -> RepairPlan:
     """Plan for a quorum that is already being forced. The operator does that without comparing transactions."""
     outside = [name for name, status in survey.servers.items() if not status.peers]
-    plan = Plan(
+    plan = RepairPlan(
         situation=f"a quorum is being forced on {pod}, which cannot be interrupted",
         actions=(*_exclusions(survey, pod, outside), *_waits(survey)),
     )
     return _with_losses(plan, [*_unreachable_losses(survey, pod), *_known_losses(survey, pod, outside)])
 
 
-def _restart_stuck_group(survey: Survey, pod: str) -> Plan:
+def _restart_stuck_group(survey: Survey, pod: str) -> RepairPlan:
     """Plan for a group of one that waits for the vote of a member that died while joining."""
     # The action includes the GTID set, so its delay starts again if any transaction commits.
     stop = replace(_stop(pod), values=(str(survey.servers[pod].executed),), delay=STUCK_SECONDS)
-    return Plan(
+    return RepairPlan(
         situation=f"{pod} is a group of one in which no transaction can commit",
         source=pod,
         # A server that is joining while the last member leaves ends up as the primary of a group of its own.
@@ -272,7 +272,7 @@ def _restart_stuck_group(survey: Survey, pod: str) -> Plan:
     )
 
 
-def _restart_group(survey: Survey, request: Request) -> Plan:
+def _restart_group(survey: Survey, request: Request) -> RepairPlan:
     """Plan for a cluster in which no responding server has quorum."""
     servers = survey.servers
     situation = "the group has lost its quorum" if any(each.peers for each in servers.values()) else "the group is down"
@@ -283,10 +283,10 @@ def _restart_group(survey: Survey, request: Request) -> Plan:
     # The loss from diverged servers is known only after a comparison with the server that `from` names.
     choices = () if request.winner or survey.diverged else _choices(survey, request)
     refusals += dict.fromkeys(reason for _, plan in choices for reason in plan.refusals)
-    return Plan(situation=situation, refusals=tuple(refusals), may_clear=may_clear, choices=choices)
+    return RepairPlan(situation=situation, refusals=tuple(refusals), may_clear=may_clear, choices=choices)
 
 
-def _restart_from(survey: Survey, request: Request, source: str, situation: str, may_clear: bool) -> Plan:
+def _restart_from(survey: Survey, request: Request, source: str, situation: str, may_clear: bool) -> RepairPlan:
     """Plan a group that keeps the transactions of `source`."""
     status = survey.servers[source]
     partition = _partition_to_force(survey, request, source)
@@ -302,7 +302,7 @@ def _restart_from(survey: Survey, request: Request, source: str, situation: str,
     # The operator forces a quorum without comparing transactions, so it must not get the chance to lose any.
     if request.may_wait and not (losses or is_sole):
         waits += _operator_waits(survey, partition)
-    plan = Plan(
+    plan = RepairPlan(
         situation=situation,
         source=source,
         actions=(
@@ -360,7 +360,7 @@ def _group_start(survey: Survey, source: str, partition: list[str], single_prima
     return [Action(Kind.FORCE, source, f"force a quorum of {join_names(partition)}", addresses)]
 
 
-def _choices(survey: Survey, request: Request) -> tuple[tuple[Request, Plan], ...]:
+def _choices(survey: Survey, request: Request) -> tuple[tuple[Request, RepairPlan], ...]:
     """Return the request and the plan for each server that `from` can name. Those that spread nothing come first."""
     choices = []
     for pod in survey.servers:

@@ -184,7 +184,7 @@ def reasons_not_to_stop(topology: Topology, pods: Sequence[Object], *, allow_out
 
 
 @dataclass(frozen=True)
-class Plan:
+class RestartPlan:
     """The plan of a rolling restart.
 
     Attributes:
@@ -224,12 +224,12 @@ class Plan:
 
 def plan(
     servers: Sequence[ServerInstance], topology: Topology, weights: Mapping[str, int], options: RestartOptions
-) -> Plan:
+) -> RestartPlan:
     """Plan a rolling restart from the current state of the servers."""
     restarted = sorted(server.pod for server in servers if options.is_restarted(server))
     timeouts = {server.pod: options.member_timeout(server) for server in servers if server.pod not in restarted}
     primary = topology.primary_pod
-    return Plan(
+    return RestartPlan(
         order=tuple(restart_order(timeouts, topology, weights)),
         primary=primary,
         done=tuple(restarted),

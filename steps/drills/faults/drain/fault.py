@@ -28,8 +28,8 @@ from steps.drills.faults.drain.other_clusters import recently_restarted
 from steps.drills.faults.drain.plan import sentence
 from steps.drills.faults.evidence import (
     Evidence,
+    FaultTarget,
     Proof,
-    Target,
     first_effect,
     left_group_at,
     pod_replaced,
@@ -102,7 +102,7 @@ class DrainNode(Fault):
             reasons.append(permissions.refusal(inventory.missing_permissions, inventory.namespace or "NAMESPACE"))
         return reasons
 
-    def cluster_preconditions(self, context: FaultContext, target: Target) -> list[str]:
+    def cluster_preconditions(self, context: FaultContext, target: FaultTarget) -> list[str]:
         return self.client_refusals(context)
 
     def client_refusals(self, context: FaultContext) -> list[str]:
@@ -129,14 +129,14 @@ class DrainNode(Fault):
                 )
         return reasons
 
-    def describe(self, target: Target) -> str:
+    def describe(self, target: FaultTarget) -> str:
         """Summarize the planned drain in one sentence."""
         return sentence(self._inventory, self._options, self.seconds, hands_over=self.hands_over)
 
-    def detection_timeout(self, target: Target) -> float:
+    def detection_timeout(self, target: FaultTarget) -> float:
         return 30.0
 
-    def injection_timeout(self, target: Target) -> float:
+    def injection_timeout(self, target: FaultTarget) -> float:
         """Return the eviction timeout, plus time for a preceding switchover."""
         return self.seconds + 60.0
 
@@ -151,7 +151,7 @@ class DrainNode(Fault):
         pod = context.kube.find("pods", self._inventory.router)
         return None if pod is None else pod_sample(0.0, pod, ROUTER_CONTAINER)
 
-    def target_preconditions(self, target: Target) -> list[str]:
+    def target_preconditions(self, target: FaultTarget) -> list[str]:
         """Refuse if the target Router has been deleted."""
         is_missing = self._inventory.router and target.router is None
         return (
@@ -178,7 +178,7 @@ class DrainNode(Fault):
         )
         return dataclasses.replace(topology, members=members)
 
-    def inject(self, context: FaultContext, target: Target) -> str | None:
+    def inject(self, context: FaultContext, target: FaultTarget) -> str | None:
         """Switch the primary if requested, cordon the node, evict its pods and wait until they are deleted."""
         if self.hands_over:
             primary = switch_over(context, target, excluded=self._inventory.servers)
@@ -209,7 +209,7 @@ class DrainNode(Fault):
         duration = max((eviction.removed or 0.0 for eviction in self._evictions), default=0.0)
         return f"node {inventory.node} was empty after {duration:.1f} s ({len(self._evictions)} pods)"
 
-    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+    def proof(self, target: FaultTarget, evidence: Evidence) -> Proof | None:
         """Return proof of the drain once the node is empty and the target pod was replaced.
 
         If the target is a member, it must also have left the group.
@@ -233,7 +233,7 @@ class DrainNode(Fault):
         seen_at = max(left_at, pod_proof.seen_at, evidence.injector_evidence_at)
         return Proof(at, seen_at, f"{evidence.injector_evidence}; {pod_proof.text}; the member left the group")
 
-    def has_recovered(self, target: Target, evidence: Evidence) -> bool:
+    def has_recovered(self, target: FaultTarget, evidence: Evidence) -> bool:
         """Return whether the cluster has as many ready Routers as before the drain."""
         servers = {sample.pod for sample in evidence.members}
         latest = {sample.pod: sample for sample in evidence.pods if sample.pod not in servers}
@@ -242,12 +242,12 @@ class DrainNode(Fault):
     def interrupt(self) -> None:
         self._stopped.set()
 
-    def stop(self, context: FaultContext, target: Target) -> None:
+    def stop(self, context: FaultContext, target: FaultTarget) -> None:
         """Restore the node to its state before the drill."""
         self._stopped.set()
         cordon.release(context.kube, self._inventory.node, self._options.workflow)
 
-    def verify_ended(self, context: FaultContext, target: Target) -> str:
+    def verify_ended(self, context: FaultContext, target: FaultTarget) -> str:
         """Verify that this drill's annotation and cordon have been removed from the node."""
         node = context.kube.find("nodes", self._inventory.node)
         if node is None:

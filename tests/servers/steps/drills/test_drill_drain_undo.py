@@ -24,7 +24,7 @@ from steps.core.own_pod import VARIABLES
 from steps.drills.faults.drain.fault import DrainNode, uncordon_all
 from steps.drills.faults.drain.inventory import DrainOptions, inspect_node, require_measuring_node
 from steps.drills.faults.drain.plan import plan, scope
-from steps.drills.faults.evidence import Target
+from steps.drills.faults.evidence import FaultTarget
 from steps.drills.faults.fault import FaultContext
 from steps.drills.guards import refusals
 from steps.runbooks.failover_drill import step as failover
@@ -46,7 +46,7 @@ from tests.help.waiting import eventually
 OPTIONS = DrainOptions("run-1")
 
 
-def target(fault: DrainNode) -> Target:
+def target(fault: DrainNode) -> FaultTarget:
     return replace(measurement().target, primary="")
 
 

@@ -19,7 +19,7 @@ from steps.cluster.locks import cluster_lock
 from steps.cluster.model.client import Kube
 from steps.core.errors import Refused, StepError
 from steps.drills.faults import partition
-from steps.drills.faults.evidence import Evidence, Target
+from steps.drills.faults.evidence import Evidence, FaultTarget
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.partition import DRILL_LABEL, NOT_ENFORCED, POD_LABEL, Partition, policy_name
 from steps.drills.target import require_preconditions, rollback_state
@@ -66,7 +66,7 @@ def listener() -> Iterator[socket.socket]:
 
 
 @pytest.fixture
-def target(kube: Kube, listener: socket.socket) -> Target:
+def target(kube: Kube, listener: socket.socket) -> FaultTarget:
     created = kube.create("pods", pod("demo-0"))
     before = story.measurement().target.initial_pod._replace(
         uid=created["metadata"]["uid"], address=listener.getsockname()[0], container="c1"
@@ -98,7 +98,7 @@ def workflow(kube: Kube, name: str, phase: str) -> str:
 
 
 def test_policy_isolates_only_the_target_and_is_owned_by_the_workflow(
-    kube: Kube, target: Target, listener: socket.socket
+    kube: Kube, target: FaultTarget, listener: socket.socket
 ) -> None:
     uid = workflow(kube, "drill-1", "Running")
     tcp_md5.sign(listener, b"simulated enforcement")
@@ -126,7 +126,7 @@ def test_proxy_that_accepts_connections_does_not_count_as_the_server() -> None:
         assert not partition.is_reachable(silent.getsockname()[0], refused=True)
 
 
-def test_unenforced_policy_is_an_error(kube: Kube, target: Target, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unenforced_policy_is_an_error(kube: Kube, target: FaultTarget, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(partition, "ENFORCEMENT_TIMEOUT", 0.2)
     with pytest.raises(StepError, match="check that the cluster's network plugin enforces policies"):
         FAULT.inject(context(kube), target)
@@ -134,7 +134,7 @@ def test_unenforced_policy_is_an_error(kube: Kube, target: Target, monkeypatch: 
 
 
 def test_fault_has_ended_once_the_policy_is_gone_and_the_server_is_reachable(
-    kube: Kube, target: Target, listener: socket.socket, monkeypatch: pytest.MonkeyPatch
+    kube: Kube, target: FaultTarget, listener: socket.socket, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(partition, "RECONNECT_TIMEOUT", 0.2)
     tcp_md5.sign(listener, b"simulated enforcement")
@@ -154,7 +154,7 @@ def test_fault_has_ended_once_the_policy_is_gone_and_the_server_is_reachable(
     )
 
 
-def test_undo_deletes_only_the_policy_of_its_workflow(kube: Kube, target: Target, listener: socket.socket) -> None:
+def test_undo_deletes_only_the_policy_of_its_workflow(kube: Kube, target: FaultTarget, listener: socket.socket) -> None:
     tcp_md5.sign(listener, b"simulated enforcement")
     for run in ("drill-1", "drill-2"):
         FAULT.inject(context(kube, run), target)
@@ -165,7 +165,9 @@ def test_undo_deletes_only_the_policy_of_its_workflow(kube: Kube, target: Target
     assert [each["metadata"]["name"] for each in kube.all("networkpolicies")] == ["tiphys-partition-drill-2"]
 
 
-def test_reap_deletes_only_the_policies_of_ended_drills(kube: Kube, target: Target, listener: socket.socket) -> None:
+def test_reap_deletes_only_the_policies_of_ended_drills(
+    kube: Kube, target: FaultTarget, listener: socket.socket
+) -> None:
     tcp_md5.sign(listener, b"simulated enforcement")
     for run, phase in (("living", "Running"), ("over", "Failed"), ("gone", "")):
         if phase:
@@ -181,7 +183,7 @@ def test_reap_deletes_only_the_policies_of_ended_drills(kube: Kube, target: Targ
     assert left == {"living", "by-hand"}, "the policy of a manual drill has not expired"
 
 
-def test_partition_is_refused_without_enforcement_label_or_permission(kube: Kube, target: Target) -> None:
+def test_partition_is_refused_without_enforcement_label_or_permission(kube: Kube, target: FaultTarget) -> None:
     require_preconditions(context(kube), FAULT, target)
     kube.annotate("pods", "demo-0", {NOT_ENFORCED: "not enforced: no ptrace; sysctl -w x=0"})
     with pytest.raises(Refused, match="would be not enforced: no ptrace; sysctl -w x=0"):
@@ -204,7 +206,7 @@ def test_partition_is_refused_without_enforcement_label_or_permission(kube: Kube
     assert "cannot delete networkpolicies" in reason
 
 
-def test_partition_is_refused_if_another_policy_allows_traffic(kube: Kube, target: Target) -> None:
+def test_partition_is_refused_if_another_policy_allows_traffic(kube: Kube, target: FaultTarget) -> None:
     """NetworkPolicies are additive, so an existing allow rule would leave the primary only partly isolated."""
     kube.label("pods", "demo-0", {"app": "db"})
     allow_all: list[Object] = [{}]

@@ -11,7 +11,7 @@ import pytest
 from steps.clients.kube.api import ExecResult, Object
 from steps.cluster.model.client import Kube
 from steps.core.errors import StepError
-from steps.drills.faults.evidence import Evidence, Target
+from steps.drills.faults.evidence import Evidence, FaultTarget
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.router_kill import RouterKill
 from steps.drills.faults.samples import PodSample
@@ -62,7 +62,7 @@ def test_terminating_router_is_not_chosen_even_if_ready(monkeypatch) -> None:
     assert FAULT.router(context(FakeKube())) is None
 
 
-def target() -> Target:
+def target() -> FaultTarget:
     return replace(story.measurement().target, router=ROUTER)
 
 

@@ -23,7 +23,7 @@ from steps.runbooks.set_config.apply import (
     restore_variables,
     set_everywhere,
 )
-from steps.runbooks.set_config.plan import MemberSettings, Plan
+from steps.runbooks.set_config.plan import ConfigPlan, MemberSettings
 from steps.runbooks.set_config.rollback import SavedConfig
 from steps.runbooks.set_config.settings import Setting, forbidden, parse
 from steps.runbooks.set_config.validate import Answer, check, sources_of
@@ -252,7 +252,7 @@ def test_setting_that_blocks_logins_is_rolled_back_on_the_first_member(
     before, wanted = all_variables(members), parse("max_connections=1; long_query_time=0.5")
     has = {pod: dict(query(item, "SELECT * FROM performance_schema.global_variables")) for pod, item in members.items()}
     dynamic, files = {item.name: True for item in wanted}, StoredConfig(None, "")
-    plan = Plan(tuple(wanted), dynamic, tuple(MemberSettings(pod, has[pod]) for pod in members), files, files)
+    plan = ConfigPlan(tuple(wanted), dynamic, tuple(MemberSettings(pod, has[pod]) for pod in members), files, files)
     kept = {pod: tuple(read_variables(item, dynamic)) for pod, item in members.items()}
     when = "SELECT set_time FROM performance_schema.variables_info WHERE variable_name = 'max_connections'"
     times = {pod: query(item, when) for pod, item in members.items()}

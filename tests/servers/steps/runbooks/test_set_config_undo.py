@@ -14,7 +14,7 @@ from steps.core.errors import Temporary
 from steps.runbooks.set_config import rollback as settings_undo
 from steps.runbooks.set_config import step as set_config
 from steps.runbooks.set_config.apply import SavedVariable
-from steps.runbooks.set_config.plan import MemberSettings, Plan
+from steps.runbooks.set_config.plan import ConfigPlan, MemberSettings
 from steps.runbooks.set_config.settings import parse
 from steps.runbooks.set_config.survey import too_big
 from tests.help.mysql.login import login_as
@@ -43,7 +43,7 @@ def test_undo_waits_for_an_unreachable_member_but_not_a_removed_one(kube: Kube, 
 
 def test_read_back_from_an_unreachable_member_is_temporary(kube: Kube) -> None:
     cluster(kube, 1)
-    plan = Plan((), {}, (MemberSettings("a-0", {}),), FILES, FILES)
+    plan = ConfigPlan((), {}, (MemberSettings("a-0", {}),), FILES, FILES)
     with pytest.raises(Temporary, match="a-0 cannot be reached"):
         set_config._read_back(kube, "a", ROOT, plan, "a-0")
 

@@ -163,14 +163,14 @@ def test_search_starts_at_the_file_that_covers_its_period(commit, group, monkeyp
         sql(member, f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{old}')", "FLUSH LOCAL BINARY LOGS")
     commit("DELETE FROM shop.items WHERE id = 20")
     since, new = datetime.now(UTC).isoformat(), commit("DELETE FROM shop.items")
-    read, seen = members.Member.select, []
+    read, seen = members.BinlogServer.select, []
 
     def recording(*arguments):
         for item in read(*arguments):
             seen.append(item[0].gtid)
             yield item
 
-    monkeypatch.setattr(members.Member, "select", recording)
+    monkeypatch.setattr(members.BinlogServer, "select", recording)
     monkeypatch.setattr(sources, "DISORDER", timedelta())
     assert list(listed(DEMO, "--since", since)) == [str(new)]
     assert len(GtidSet.of(seen) & old) <= 1

@@ -22,7 +22,7 @@ from tiphys.local.api.client import Kube
 from tiphys.local.kubelet import partition, tcp_md5
 from tiphys.local.kubelet.partition import PartitionEnforcer
 from tiphys.local.kubelet.policies import ANNOTATION, cut_off, not_enforced
-from tiphys.local.kubelet.probes import Target, check
+from tiphys.local.kubelet.probes import ProbedContainer, check
 from tiphys.local.process.launch import Launch
 
 PORT = 7000
@@ -330,7 +330,7 @@ async def test_probes_reach_an_isolated_pod(monkeypatch: pytest.MonkeyPatch) -> 
         key = partition.key_of("0000-uid")
         tcp_md5.sign(listener, key)
         address, port = listener.getsockname()
-        target = Target(address, {"name": "main"}, lambda argv: Launch(argv))
+        target = ProbedContainer(address, {"name": "main"}, lambda argv: Launch(argv))
         probes: list[dict[str, Any]] = [{"tcpSocket": {"port": port}}, {"httpGet": {"port": port}}]
         async with await asyncio.start_server(reply, sock=listener):
             for probe in probes:

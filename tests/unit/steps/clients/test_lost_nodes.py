@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 
 from steps.clients.kube.lost_nodes import silent_nodes
-from steps.cluster.operations.repair.plan import Outsider, Plan
+from steps.cluster.operations.repair.plan import Outsider, RepairPlan
 from steps.cluster.operations.repair.state import Survey
 from steps.cluster.state.facts.outage import why_absent
 from steps.orchestration.diagnosis.group import outsider_advice
@@ -52,6 +52,6 @@ def test_terminating_server_with_a_closed_gate_gets_advice_about_its_node():
     reason = why_absent(pod(running_status(400), deleted=0), datetime.now(UTC), cause="", denies_login=False)
     assert reason == "shop-2 is on the node n3, which is unreachable"
     resources = Resources(absent={"shop-2": reason}, lost_nodes={"shop-2": "n3"})
-    plan = Plan(situation="", outsiders=(Outsider(pod="shop-2", reason="no response"),))
+    plan = RepairPlan(situation="", outsiders=(Outsider(pod="shop-2", reason="no response"),))
     [advice] = outsider_advice(Survey(cluster="shop", pods={}, servers={}), plan, resources, "team")
     assert "Bring back the node n3," in advice.manual

@@ -16,7 +16,7 @@ from steps.drills.faults.drain.fault import DrainNode
 from steps.drills.faults.drain.inventory import DisruptionBudget, DrainOptions, NodeInventory, describe_event_pod
 from steps.drills.faults.drain.other_clusters import recently_restarted
 from steps.drills.faults.drain.plan import plan
-from steps.drills.faults.evidence import Target, router_recovered
+from steps.drills.faults.evidence import FaultTarget, router_recovered
 from steps.drills.faults.samples import PodSample
 from steps.drills.guards import refusals
 from steps.drills.report.result import evaluate
@@ -48,7 +48,7 @@ def drained(options: DrainOptions = OPTIONS, **changes: Any) -> DrainNode:
     return DrainNode(found(**changes), options)
 
 
-def target(fault: DrainNode) -> Target:
+def target(fault: DrainNode) -> FaultTarget:
     return replace(measurement().target, primary="")
 
 

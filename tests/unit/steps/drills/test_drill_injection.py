@@ -12,7 +12,7 @@ import pytest
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
 from steps.core.errors import Refused, Temporary
-from steps.drills.faults.evidence import Target
+from steps.drills.faults.evidence import FaultTarget
 from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.faults.registry import FAULTS
 from steps.drills.injection import Injection
@@ -38,10 +38,10 @@ class FailsToStopOnce(Fault):
     def __init__(self) -> None:
         self.stops = 0
 
-    def inject(self, context: FaultContext, target: Target) -> str | None:
+    def inject(self, context: FaultContext, target: FaultTarget) -> str | None:
         return "it is there"
 
-    def stop(self, context: FaultContext, target: Target) -> None:
+    def stop(self, context: FaultContext, target: FaultTarget) -> None:
         self.stops += 1
         if self.stops == 1:
             raise Temporary("no answer")
@@ -75,7 +75,7 @@ OPERATOR_POD = replace(story.measurement().target, grace_seconds=120)
     [("delete-pod", (), 185.0), ("restart-container", (), 170.0), ("quorum-loss", (OPERATOR_POD,), 190.0)],
 )
 def test_recovery_timeout_depends_on_the_fault_and_grace_period(
-    fault: str, also: tuple[Target, ...], longest_seen: float
+    fault: str, also: tuple[FaultTarget, ...], longest_seen: float
 ) -> None:
     target = replace(OPERATOR_POD, other_targets=also)
     drill = Drill(facts(), CONTEXT, FAULTS[fault], DrillParameters())

@@ -12,7 +12,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.restarts.restart import RestartEvent
-from steps.cluster.operations.restarts.restart_plan import Method, Plan
+from steps.cluster.operations.restarts.restart_plan import Method, RestartPlan
 from steps.cluster.operations.switching import routers
 from steps.cluster.state.topology import Member
 from steps.core.errors import BadParameters
@@ -91,7 +91,7 @@ def test_resumed_restart_reports_no_totals(resumed: bool) -> None:
 
 
 def test_resumed_restart_counts_servers_stopped_by_the_first_attempt() -> None:
-    plan = Plan(("demo-2", "demo-0"), "demo-1", ("demo-1",), Method.POD, {"demo-2": 630, "demo-0": 630})
+    plan = RestartPlan(("demo-2", "demo-0"), "demo-1", ("demo-1",), Method.POD, {"demo-2": 630, "demo-0": 630})
     run = Run(resumed=True)
     run.record(RestartEvent("restarted", "demo-2", "secondary", 1, 1, 9.0))
     assert "demo: 2 of 3 restarted" in run.restart_summary("demo", plan, ["demo-1"])

@@ -12,7 +12,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
 from steps.core.errors import StepError
 from steps.drills.faults import outage as outage_faults
-from steps.drills.faults.evidence import Target, new_primary, quorum_loss
+from steps.drills.faults.evidence import FaultTarget, new_primary, quorum_loss
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.outage import FullOutage, QuorumLoss
 from steps.drills.faults.registry import FAULTS, get_fault
@@ -67,10 +67,10 @@ def test_outage_requires_allow_outage_and_is_named_in_the_plan(name: str) -> Non
     )
 
 
-def target(kept: str = "") -> Target:
+def target(kept: str = "") -> FaultTarget:
     """Return a fault target that covers every server except `kept`. The primary is `uuid-a`."""
     hit = [
-        Target(pod, server, PodSample(0.0, pod, f"uid-{pod}", True, 0, f"c-{pod}"), -100.0)
+        FaultTarget(pod, server, PodSample(0.0, pod, f"uid-{pod}", True, 0, f"c-{pod}"), -100.0)
         for server, pod in story.PODS.items()
         if server != kept
     ]

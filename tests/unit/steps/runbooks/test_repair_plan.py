@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.operations.repair.plan import Kind, Plan, Request, make_plan
+from steps.cluster.operations.repair.plan import Kind, RepairPlan, Request, make_plan
 from steps.cluster.operations.repair.pods import FINALIZERS, judge_pod, node_problem
 from steps.cluster.operations.repair.state import FORCING, Pod, Status, Survey
 from steps.cluster.state.cluster_set import ClusterSet
@@ -56,7 +56,7 @@ def survey(*members: Status | Pod, **fields) -> Survey:
     )
 
 
-def steps(plan: Plan) -> list[str]:
+def steps(plan: RepairPlan) -> list[str]:
     assert not plan.refusals
     return [f"{action.kind.value} {action.pod}".strip() for action in plan.actions]
 

@@ -10,8 +10,8 @@ import pytest
 from steps.cluster.model.operator.server_container import last_failure
 from steps.cluster.operations.restarts.restart_plan import (
     Method,
-    Plan,
     RestartOptions,
+    RestartPlan,
     ServerInstance,
     ceil_to_second,
     parse_since,
@@ -141,7 +141,7 @@ def test_unready_pod_is_a_risk_and_a_healthy_cluster_has_none() -> None:
     assert "no majority view" in reasons_not_to_stop(topology(*["ONLINE"] * 3, quorum=False), pods)[0]
 
 
-def make_plan(options: RestartOptions) -> Plan:
+def make_plan(options: RestartOptions) -> RestartPlan:
     return plan([instance(f"demo-{number}") for number in range(3)], topology(*["ONLINE"] * 3), {}, options)
 
 

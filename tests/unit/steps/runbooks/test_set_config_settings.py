@@ -11,7 +11,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.config.stored import StoredConfig, operator_variables
 from steps.cluster.operations.repair.lockout import SWITCHES
 from steps.core.errors import BadParameters
-from steps.runbooks.set_config.plan import MemberSettings, Plan, config_as_in_spec, config_with_settings
+from steps.runbooks.set_config.plan import ConfigPlan, MemberSettings, config_as_in_spec, config_with_settings
 from steps.runbooks.set_config.settings import forbidden, parse, warnings
 from steps.runbooks.set_config.survey import not_by_default
 
@@ -132,7 +132,7 @@ def test_table_fits_the_terminal_without_truncating_names() -> None:
     wanted = parse("; ".join(f"{name}=123456789012" for name in names))
     has = dict.fromkeys(names, "zlib,zstd,uncompressed,and_more")
     states = tuple(MemberSettings(f"orders-eu-{n}", has, dict.fromkeys(names, "9876543210")) for n in range(3))
-    table = Plan(
+    table = ConfigPlan(
         tuple(wanted), dict.fromkeys(names, True), states, StoredConfig(None, ""), StoredConfig(None, "")
     ).table()
     assert max(map(len, table.splitlines())) <= 80
@@ -166,7 +166,7 @@ def test_default_is_in_effect_only_if_no_source_overrides_it() -> None:
     )
     assert [each.has(setting) for each in states] == [True, False, False, False]
     assert [each.accepted(setting) for each in states] == [True, False, False, True]
-    plan = Plan((setting,), {"back_log": False}, states, StoredConfig("", ""), StoredConfig("", ""))
+    plan = ConfigPlan((setting,), {"back_log": False}, states, StoredConfig("", ""), StoredConfig("", ""))
     assert plan.restarts == ["b", "d"] and list(plan.missing) == ["b", "c", "d"]
     lines = [line.split() for line in plan.table().splitlines()]
     assert ["back_log", "static", "a", "151", "DEFAULT", "no", "change"] in lines

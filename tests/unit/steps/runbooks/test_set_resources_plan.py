@@ -18,13 +18,13 @@ from steps.cluster.state.facts.values import Server
 from steps.core.errors import BadParameters
 from steps.runbooks.set_resources.apply import pod_failure
 from steps.runbooks.set_resources.buffer_pool import Pool, config_with_old_pool, config_with_pool
-from steps.runbooks.set_resources.plan import Change, memory_warnings, pool_refusals, rounded_pool
+from steps.runbooks.set_resources.plan import ResourceChange, memory_warnings, pool_refusals, rounded_pool
 from steps.runbooks.set_resources.quota import quota_refusals
 from tiphys.local.controllers.placement import place
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 FILES = StoredConfig(None, "# The operator's comment\n[mysqld]\n")
-CHANGE = Change({}, {}, FILES, {"demo-0": Pool(GIB)}, resized({}, {}, None, "4Gi"), 2 * GIB)
+CHANGE = ResourceChange({}, {}, FILES, {"demo-0": Pool(GIB)}, resized({}, {}, None, "4Gi"), 2 * GIB)
 
 
 def servers(instances: int = 1) -> list[Server]:
@@ -105,7 +105,7 @@ def test_pool_grows_last_and_shrinks_first() -> None:
 
 
 def test_change_round_trips_through_the_lock() -> None:
-    assert Change.of(json.loads(json.dumps(CHANGE.state()))) == CHANGE
+    assert ResourceChange.of(json.loads(json.dumps(CHANGE.state()))) == CHANGE
 
 
 @pytest.mark.parametrize(
@@ -116,7 +116,7 @@ def test_change_round_trips_through_the_lock() -> None:
         replace(CHANGE, pool=None, old_files=config_with_pool(FILES, 2 * GIB)),
     ],
 )
-def test_requested_persisted_or_stored_pool_must_fit(change: Change) -> None:
+def test_requested_persisted_or_stored_pool_must_fit(change: ResourceChange) -> None:
     assert "set memory to at least 2509Mi" in pool_refusals(change, 2 * GIB, servers())[0]
     assert pool_refusals(change, 2509 * MIB, servers()) == []
 

@@ -8,7 +8,7 @@ from steps.cluster.model.operator.images import tag_of, unrecoverable
 from steps.cluster.model.version_path import Back, Finding, Path, Version, parse, upgrade_path
 from steps.core.text import WIDTH
 from steps.runbooks.upgrade_cluster.compatibility import Inventory, findings
-from steps.runbooks.upgrade_cluster.plan import Plan
+from steps.runbooks.upgrade_cluster.plan import UpgradePlan
 
 
 def v(text: str) -> Version:
@@ -134,7 +134,7 @@ def test_new_series_and_downgrade_require_acceptance() -> None:
     assert findings(Inventory(), v("9.7.3"), v("9.7.4")) == []
 
 
-def plan(path: Path, **more: object) -> Plan:
+def plan(path: Path, **more: object) -> UpgradePlan:
     defaults: dict[str, object] = {
         "cluster": "demo",
         "path": path,
@@ -146,7 +146,7 @@ def plan(path: Path, **more: object) -> Plan:
         "routers_behind": ("demo-router-x 9.7.3",),
         "old": str(path.current),
     }
-    return Plan(**{**defaults, **more})  # type: ignore[arg-type]
+    return UpgradePlan(**{**defaults, **more})  # type: ignore[arg-type]
 
 
 def test_plan_gives_order_and_rollback_within_the_terminal_width() -> None:

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from steps.backups.purging.plan import LogFile, Reader, plan_member
-from steps.backups.purging.survey import Server, Survey, archive_reader, cluster_set_readers
+from steps.backups.purging.survey import BinlogUsage, Server, archive_reader, cluster_set_readers
 from steps.backups.purging.volume import parse_header
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
@@ -83,7 +83,7 @@ def test_damaged_or_encrypted_header_is_not_guessed(head):
 
 
 def advice(volume, *readers, files=FILES):
-    state = Survey([Server("db-0", "", Credentials("root", ""), files=files)], readers)
+    state = BinlogUsage([Server("db-0", "", Credentials("root", ""), files=files)], readers)
     (finding,) = [
         each
         for each in judge_storage([replace(volume, remedy=remedy("db", volume, state, namespace=""))])

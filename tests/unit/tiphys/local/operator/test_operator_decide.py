@@ -23,7 +23,7 @@ from tiphys.local.operator.decide import (
     seeds,
 )
 from tiphys.local.operator.diagnose import diagnose, has_many_primaries, observed_states
-from tiphys.local.operator.member import Member
+from tiphys.local.operator.member import ObservedServer
 from tiphys.local.operator.metadata_updates import LOST_SECONDS, desired_metadata, lost_routers
 from tiphys.local.operator.publish import membership
 from tiphys.local.operator.quorum import choose_survivor
@@ -33,15 +33,15 @@ ALL = peers(0, m0="ONLINE", m1="ONLINE", m2="ONLINE")
 KNOWN = ClusterMetadata("c", frozenset(Instance(uuid(n), address(n), f"demo-{n}") for n in range(3)))
 
 
-def whole() -> list[Member]:
+def whole() -> list[ObservedServer]:
     return [member(n, inside(n, ALL, metadata=KNOWN)) for n in range(3)]
 
 
-def status(members: list[Member]) -> str:
+def status(members: list[ObservedServer]) -> str:
     return diagnose(members, created=True, deleting=False).status
 
 
-def actions(members: list[Member], deleting: bool = False) -> list[Any]:
+def actions(members: list[ObservedServer], deleting: bool = False) -> list[Any]:
     return decide(members, diagnose(members, created=True, deleting=deleting), deleting)
 
 
@@ -147,7 +147,7 @@ def test_pod_deleted_during_a_split_brain_stays_abandoned(split_first):
         assert (healthy[0] in abandoned.leave_out(members, diagnose(members, True, False))) != split_first
 
 
-def released(abandoned: AbandonedPods, members: list[Member]) -> list[str]:
+def released(abandoned: AbandonedPods, members: list[ObservedServer]) -> list[str]:
     handled = abandoned.leave_out(members, diagnose(members, True, False))
     return [item.name for item in handled if item.deleting is not None]
 
@@ -254,7 +254,7 @@ def test_finalizer_is_removed_after_the_server_has_left() -> None:
 
 
 def test_observed_state_changes_only_with_pod_events() -> None:
-    def observed(*members: Member) -> dict[str, str]:
+    def observed(*members: ObservedServer) -> dict[str, str]:
         return observed_states(members, diagnose(members, created=True, deleting=False))
 
     baseline = observed(*whole())
@@ -294,7 +294,7 @@ def test_deleted_cluster_joins_no_member_and_lets_all_shut_down() -> None:
 
 def test_metadata_updates_addresses_and_drops_removed_members() -> None:
     two = peers(0, m0="ONLINE", m1="ONLINE")
-    moved = Member("demo-1", "new", 1, "127.9.2.77", configured=True, running=True, view=inside(1, two))
+    moved = ObservedServer("demo-1", "new", 1, "127.9.2.77", configured=True, running=True, view=inside(1, two))
     members = [member(0, inside(0, two, metadata=KNOWN)), moved, going(member(2, outside(2)))]
     result = desired_metadata(KNOWN, members, diagnose(members, True, False), [])
     assert result.instances == {

@@ -11,7 +11,7 @@ from tests.help.local.operator import inside, member, outside, peers
 from tiphys.local.operator.cluster import NewPodChecks
 from tiphys.local.operator.diagnose import diagnose
 from tiphys.local.operator.group_monitor import GroupMonitor
-from tiphys.local.operator.member import Member
+from tiphys.local.operator.member import ObservedServer
 from tiphys.local.platform.startup import UpError, decide
 from tiphys.local.process.pace import PACES
 from tiphys.local.process.settings import Settings
@@ -24,11 +24,11 @@ class ManualMonitor(GroupMonitor):
         self.time = 0.0
         super().__init__(1000.0, lambda: self.time)
 
-    def notices(self, *members: Member) -> bool:
+    def notices(self, *members: ObservedServer) -> bool:
         return self.has_news(members, diagnose(members, created=True, deleting=False))
 
 
-def group(primary: int = 0, **states: str) -> list[Member]:
+def group(primary: int = 0, **states: str) -> list[ObservedServer]:
     view = peers(primary, **(states or dict.fromkeys(("m0", "m1", "m2"), "ONLINE")))
     return [member(int(name[1:]), inside(int(name[1:]), view)) for name in states or ("m0", "m1", "m2")]
 

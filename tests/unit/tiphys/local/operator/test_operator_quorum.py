@@ -13,7 +13,7 @@ from tiphys.local.innodbcluster.sql import SqlError
 from tiphys.local.operator import group, quorum, rejoin
 from tiphys.local.operator.decide import Join, Lost, decide
 from tiphys.local.operator.diagnose import Diagnosis, diagnose
-from tiphys.local.operator.member import Member
+from tiphys.local.operator.member import ObservedServer
 from tiphys.local.operator.rejoin import (
     ERROR_SECONDS,
     FIRST_PAUSE,
@@ -27,7 +27,7 @@ from tiphys.local.operator.rejoin import (
 ALONE = {n: peers(0, **{f"m{k}": "ONLINE" if k == n else "UNREACHABLE" for k in range(3)}) for n in range(3)}
 
 
-def chosen(*members: Member) -> str:
+def chosen(*members: ObservedServer) -> str:
     found = quorum.choose_survivor(members, diagnose(members, created=True, deleting=False))
     return found.name if found else ""
 
@@ -87,7 +87,7 @@ def test_clearing_force_members_is_retried_while_the_server_is_busy(monkeypatch:
 HALF = [member(0, inside(0, peers(0, m0="ONLINE"))), member(1, outside(1)), member(2, outside(2))]
 
 
-def diagnosis_of(members: list[Member]) -> Diagnosis:
+def diagnosis_of(members: list[ObservedServer]) -> Diagnosis:
     return diagnose(members, created=True, deleting=False)
 
 
@@ -98,10 +98,10 @@ class ManualAttempts(RejoinAttempts):
         self.time = 0.0
         super().__init__(lambda: self.time)
 
-    def may(self, of: Member) -> bool:
+    def may(self, of: ObservedServer) -> bool:
         return self.may_begin(Join(of, rejoin=True))
 
-    def fails(self, of: Member, took: float = 60.0, refused: bool = True) -> None:
+    def fails(self, of: ObservedServer, took: float = 60.0, refused: bool = True) -> None:
         self.time += took
         self.note_failure(of.uid, took, refused)
 
@@ -160,7 +160,7 @@ def test_stuck_group_is_restarted_only_if_no_data_can_be_lost() -> None:
     attempts.fails(HALF[1], took=STUCK_SECONDS / 2)
     assert attempts.is_stuck(HALF, diagnosis_of(HALF), 3)
 
-    def stuck(*members: Member) -> bool:
+    def stuck(*members: ObservedServer) -> bool:
         return attempts.is_stuck(members, diagnosis_of(list(members)), 3)
 
     assert not stuck(HALF[0], HALF[1]), "the missing server might have newer data"

@@ -8,7 +8,7 @@ import pytest
 
 from tests.help.local.operator import address, gtids, inside, member, outside, peers, uuid
 from tiphys.local.innodbcluster.metadata import ClusterMetadata, Instance
-from tiphys.local.operator.member import Member
+from tiphys.local.operator.member import ObservedServer
 from tiphys.local.operator.reboot import (
     SILENT_SERVER_TIMEOUT,
     BootstrapIntent,
@@ -20,7 +20,7 @@ from tiphys.local.operator.reboot import (
 
 
 def decide(
-    members: list[Member], created: bool = True, intent: BootstrapIntent | None = None, outage: float = 1.0
+    members: list[ObservedServer], created: bool = True, intent: BootstrapIntent | None = None, outage: float = 1.0
 ) -> str:
     decision = choose_seed(members, 3, created, intent, outage)
     return decision.member.name if isinstance(decision, StartGroup) else "wait"
@@ -107,7 +107,7 @@ def test_no_combination_of_states_creates_a_second_group_or_loses_data() -> None
     group = peers(0, m0="ONLINE", m1="ONLINE", m2="ONLINE")
     minority = peers(0, m0="UNREACHABLE", m1="UNREACHABLE", m2="UNREACHABLE")
 
-    def kinds(ordinal: int) -> list[Member | None]:
+    def kinds(ordinal: int) -> list[ObservedServer | None]:
         alone = tuple(p if p.uuid != uuid(ordinal) else type(p)(p.uuid, p.address, "ONLINE", p.role) for p in minority)
         return [
             None,

@@ -8,7 +8,7 @@ from typing import Any
 from tests.help.local.operator import address, inside, member, peers, uuid
 from tiphys.local.innodbcluster.metadata import ClusterMetadata, Instance
 from tiphys.local.operator.diagnose import Diagnosis, diagnose
-from tiphys.local.operator.member import Member
+from tiphys.local.operator.member import ObservedServer
 from tiphys.local.operator.metadata_updates import desired_metadata
 from tiphys.local.operator.registration import RETRY_SECONDS, Registrations, is_blind
 
@@ -23,7 +23,7 @@ class Clock:
         return self.now
 
 
-def group_state(primary: int = 0, newcomer: str = "ONLINE") -> tuple[list[Member], Diagnosis]:
+def group_state(primary: int = 0, newcomer: str = "ONLINE") -> tuple[list[ObservedServer], Diagnosis]:
     """Return three group members and the operator's diagnosis of the group. The cluster metadata lists only two."""
     group = peers(primary, m0="ONLINE", m1="ONLINE", m2=newcomer)
     members = [member(n, inside(n, group, metadata=TWO)) for n in range(3)]
