@@ -36,9 +36,9 @@ class LazyGroup(click.Group):
 
         A template that is newer than this program may use commands or options that the program does not have.
         """
-        from steps.core.declare import exit_with_error
         from steps.core.errors import StepError
         from steps.core.log import set_step
+        from steps.core.step_result import exit_with_error
         from steps.core.template_version import check_template_version
 
         set_step(args[0])

@@ -8,7 +8,8 @@ from enum import StrEnum
 import click
 
 from steps.cluster.model import standby_role
-from steps.core.declare import RUNBOOK, option
+from steps.core.declare import option
+from steps.core.step_result import RUNBOOK
 
 AUTO = "auto"
 

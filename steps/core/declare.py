@@ -21,36 +21,20 @@ codes in :mod:`steps.core.errors`.
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
 import functools
 import os
-import sys
-import time
-import traceback
 import typing
 from collections.abc import Callable
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import Any, Literal, NoReturn
+from typing import Any, Literal
 
 import click
 
-from steps.core import advice
-from steps.core.caveats import take_caveats
-from steps.core.digests import require_unchanged
-from steps.core.errors import BadParameters, Refused, StepError
-from steps.core.log import log, set_step
-from steps.core.optional_reports import discard_unstorable_reports, without_report_command, without_reports
 from steps.core.outputs import (
-    printable_outputs,
     report_unchanged,
-    reporting_unchanged,
-    write_missing_summary,
-    write_next,
-    write_outputs,
 )
-from steps.core.own_pod import own_pod
 from steps.core.parameters import (
     CLUSTER_NAME,
     NAMESPACE_NAME,
@@ -59,35 +43,23 @@ from steps.core.parameters import (
     declared_default,
     describe,
 )
-from steps.core.runbook import declarations
-from steps.core.terminal import escape_controls
+from steps.core.step_result import record_usage_error
 
 INPUTS = "/tmp/inputs"
 SCRATCH_VOLUME = "tiphys-scratch"
 """Name of the emptyDir volume mounted at /tmp in a step's pod."""
 INTERNAL = ("namespace", "workflow")
 """Options that are filled in from the workflow's metadata and are never template parameters."""
-TERMINATION_LOG = Path(os.environ.get("STEP_TERMINATION_LOG", "/dev/termination-log"))
-"""File that the kubelet mounts into each container. Argo shows its content as the message of a failed step."""
-MAX_REASON_LENGTH = 1000
-"""Maximum length of a termination message. The kubelet cuts off the start of messages over 4,096 bytes."""
 
 Role = Literal["preflight", "change"]
 """A step that precedes the run's first change and only reads, or the step that makes the change."""
 
-_APPROVAL_CHECK = "steps.cluster.model.policy.protection:stops_for_approval"
-"""The check that a template can request for any step. It is loaded by name, because it needs a Kubernetes client."""
 MUTEXES = "TIPHYS_MUTEXES"
 """Environment variable with the mutexes for which the run has queued, as named in its declaration."""
-_ROLLBACK_WAIT = "steps.cluster.locks.queue:wait_for_rollback"
-_DEAD_SESSIONS = "steps.cluster.operations.dead_sessions:prepare_successor"
-RUNBOOK = "TIPHYS_RUNBOOK"
-"""Environment variable with the name of the runbook whose output `next` the step writes."""
 ON_STANDBY = "TIPHYS_ON_STANDBY"
 """Environment variable that passes a custom runbook's `on_standby` to its steps."""
-_STANDBY_CHECK = "steps.cluster.model.standby_role:refuse_standby"
-_FOLLOW_UP = "steps.orchestration.diagnosis.follow_up:follow_up"
-_HEARTBEAT = "steps.clients.kube.heartbeat:heartbeat"
+_RUNNER = "steps.orchestration.frame.step_runner:run_step"
+"""Runs a step's command. It is loaded by name, because every layer declares steps, and its guards need a cluster."""
 
 
 def parameter(help: str, *, is_global: bool = False, default: Any = dataclasses.MISSING) -> Any:
@@ -228,10 +200,7 @@ class StepCommand(click.Command):
         try:
             return super().parse_args(ctx, args)
         except click.UsageError as error:
-            _record_reason(error.format_message())
-            _summarize_run(None, error.format_message())
-            if RUNBOOK in os.environ:
-                write_next([_correction(error.format_message())])
+            record_usage_error(error.format_message())
             if self.role:
                 report_unchanged()
             raise
@@ -269,8 +238,7 @@ def step(
     def declare(function: Callable[..., Any]) -> StepCommand:
         @functools.wraps(function)
         def run(**values: Any) -> None:
-            with _heartbeat():
-                _run(command, values)
+            resolve_name(_RUNNER)(command, values)
 
         options = _options_type(function)
         for each in reversed(dataclasses.fields(options)) if options else ():
@@ -286,146 +254,3 @@ def step(
         return command
 
     return declare
-
-
-def _heartbeat() -> contextlib.AbstractContextManager[None]:
-    pod = own_pod()
-    return resolve_name(_HEARTBEAT)(pod) if pod else contextlib.nullcontext()
-
-
-def _run(command: StepCommand, values: dict[str, Any]) -> None:
-    set_step(str(command.name))
-    started = time.monotonic()
-    advice.take_offered()
-    advice.take_risk()
-    take_caveats()
-    log("step-started", **{key: value for key, value in values.items() if "password" not in key})
-    try:
-        with reporting_unchanged(unless=lambda: command.role != "preflight"):
-            _check_input_files(command, values)
-            if command.first_check:
-                command.first_check(values)
-            _wait_for_rollback(values)
-            _end_dead_sessions(command, values)
-            _refuse_standby(values)
-            outputs = None if _stops_for_approval(command, values) else command.call(**values)
-    except StepError as error:
-        error.outputs, error.advice = _conclude(command, values, error.outputs, error)
-        exit_with_error(error, seconds=round(time.monotonic() - started, 3))
-    except Exception as error:
-        reason = f"{type(error).__name__}: {error}"
-        _record_reason(reason)
-        _summarize_run(None, reason)
-        log("step-crashed", error=type(error).__name__, message=str(error))
-        sys.stderr.write(escape_controls(traceback.format_exc()))
-        sys.exit(1)
-    outputs, entries = _conclude(command, values, outputs)
-    write_outputs(outputs)
-    _summarize_run(outputs)
-    write_next(entries, outputs)
-    log("step-finished", **{"seconds": round(time.monotonic() - started, 3), **printable_outputs(outputs)})
-
-
-def _summarize_run(outputs: Any, failure: str = "") -> None:
-    if RUNBOOK in os.environ:
-        write_missing_summary(outputs, _one_line(failure))
-
-
-def _check_input_files(command: StepCommand, values: dict[str, Any]) -> None:
-    for param in command.params:
-        if isinstance(param, InputOption) and (path := values.get(str(param.name))):
-            require_unchanged(param.file, path.read_bytes())
-
-
-def _conclude(
-    command: StepCommand, values: dict[str, Any], outputs: Any, error: StepError | None = None
-) -> tuple[Any, list[advice.Advice]]:
-    """Return a step's final outputs and advice. Neither refers to a report that cannot be stored."""
-    entries = _advice_after(command, values, error)
-    if discard_unstorable_reports(command.outputs):
-        outputs = without_reports(outputs)
-        entries = [without_report_command(each, values.get("namespace", "")) for each in entries]
-    return outputs, [*entries, *take_caveats()]
-
-
-def _advice_after(command: StepCommand, values: dict[str, Any], error: StepError | None = None) -> list[advice.Advice]:
-    """Return the advice that a step has given, or else the default for the way in which it has ended."""
-    offered, cluster = advice.take_offered(), values.get("cluster") or ""
-    given = [*(error.advice if error else ()), *(offered or ())]
-    if given or (offered is not None and not error):
-        return given
-    if error and not isinstance(error, Refused | BadParameters):
-        own = "" if command.name == "check-cluster" else cluster
-        return [dataclasses.replace(advice.check_cluster(own, _one_line(str(error))), generic=True)]
-    runbook = os.environ.get(RUNBOOK)
-    is_last = command.name == runbook or values.get("dry_run") or (error and command.role)
-    if runbook and cluster and "namespace" in values and is_last and not isinstance(error, BadParameters):
-        given = resolve_name(_FOLLOW_UP)(runbook, values, is_refused=bool(error))
-    return given or ([_correction(str(error))] if error else [])
-
-
-def _correction(error: str) -> advice.Advice:
-    return advice.Advice(reason=_one_line(error), manual=advice.CORRECT_THE_REQUEST, generic=True)
-
-
-def _one_line(reason: str) -> str:
-    line = escape_controls(" ".join(reason.split()))
-    return f"{line[:MAX_REASON_LENGTH]}..." if len(line) > MAX_REASON_LENGTH else line
-
-
-def _wait_for_rollback(values: dict[str, Any]) -> None:
-    """Wait for the rollback of the run before this one, if the template has marked the step as one that queues."""
-    mutexes = os.environ.get(MUTEXES)
-    if mutexes and not values.get("dry_run"):
-        resolve_name(_ROLLBACK_WAIT)(values["namespace"], values["cluster"], mutexes.split(","))
-
-
-def _end_dead_sessions(command: StepCommand, values: dict[str, Any]) -> None:
-    """Release what earlier steps on a lost node still hold in MySQL, if this step runs in a pod and has a cluster."""
-    has_cluster = values.get("namespace") and values.get("cluster")
-    if own_pod() and has_cluster and not values.get("dry_run"):
-        resolve_name(_DEAD_SESSIONS)(command.name, values["namespace"], values["cluster"])
-
-
-def _refuse_standby(values: dict[str, Any]) -> None:
-    """Refuse a fenced cluster, unless the runbook declares that it works on one. Exit handlers are not checked."""
-    runbook = os.environ.get(RUNBOOK)
-    if not (runbook and values.get("namespace") and values.get("cluster")) or ON_STANDBY in os.environ:
-        return
-    if not (runbook in declarations() and declarations()[runbook].on_standby):
-        resolve_name(_STANDBY_CHECK)(values["namespace"], values["cluster"], runbook)
-
-
-def _stops_for_approval(command: StepCommand, values: dict[str, Any]) -> bool:
-    """Return whether the step must wait for approval, if its template has marked it as one that changes a cluster."""
-    can_ask = os.environ.get("TIPHYS_CAN_ASK")
-    if can_ask is None:
-        return False
-    if can_ask == "true" and command.role:
-        return False  # The step asks by itself, once it has a plan to show.
-    return bool(resolve_name(_APPROVAL_CHECK)(values, command.outputs))
-
-
-def exit_with_error(error: StepError, seconds: float = 0.0) -> NoReturn:
-    """Log a failure, write the outputs and the termination message, and exit with the error's exit code."""
-    _record_reason(str(error))
-    write_outputs(error.outputs)
-    _summarize_run(error.outputs, str(error))
-    write_next(error.advice, error.outputs)
-    failure = {
-        "error": type(error).__name__,
-        "exit_code": error.exit_code,
-        "message": str(error),
-        "seconds": seconds,
-    }
-    log("step-failed", **{**failure, **printable_outputs(error.outputs), **failure})
-    if not sys.stderr.isatty():
-        click.echo(escape_controls(f"Error: {error}"), err=True)
-    sys.exit(error.exit_code)
-
-
-def _record_reason(reason: str) -> None:
-    """Write the container's termination message. Outside a pod the file does not exist, and is not created."""
-    with contextlib.suppress(OSError), TERMINATION_LOG.open("r+", encoding="utf-8", errors="replace") as file:
-        file.write(_one_line(reason))
-        file.truncate()

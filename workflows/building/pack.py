@@ -22,11 +22,12 @@ from hera.workflows.models import WorkflowTemplate as WorkflowTemplateModel
 from steps.clients.kube.failures import NOTIFY
 from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.core import advice, template_version
-from steps.core.declare import ON_STANDBY, RUNBOOK, StepCommand
+from steps.core.declare import ON_STANDBY, StepCommand
 from steps.core.outputs import OUTPUTS, SUMMARY
 from steps.core.parameters import REQUIRED
 from steps.core.parameters import Parameter as StepParameter
 from steps.core.runbook import Declaration, Lock, declarations
+from steps.core.step_result import RUNBOOK
 from steps.orchestration.manifest import CLUSTER_LABEL, PUBLIC_LABEL, TEMPLATE_LABEL
 from workflows.building import metrics
 from workflows.building.calls import add_call

@@ -26,11 +26,11 @@ from steps.cluster.operations.kill import kill_if_connected
 from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
 from steps.cluster.state.operator.accounts import pods_with_accounts
 from steps.cluster.state.topology import server_addresses
-from steps.core.declare import RUNBOOK
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.polling import poll
 from steps.core.runbook import NO_LOCK, declarations
+from steps.core.step_result import RUNBOOK
 from steps.core.threads import map_in_threads
 
 _SECONDS = 3.0

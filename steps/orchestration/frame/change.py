@@ -49,11 +49,12 @@ from steps.cluster.state.lost_quorum import make_way_for_repair
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.advice import Advice, Risk, note_risk, offer_only
 from steps.core.blocker import Blocker, split_blockers
-from steps.core.declare import RUNBOOK, TargetOptions
+from steps.core.declare import TargetOptions
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.outputs import PLAN, reporting_unchanged, write_output
 from steps.core.runbook import Declaration, declarations
+from steps.core.step_result import RUNBOOK
 from steps.core.termination import refuse_if_stopped, stop_on_sigterm
 from steps.core.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 from steps.orchestration.auto_repair.permission import automatic_refusals

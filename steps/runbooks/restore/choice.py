@@ -21,8 +21,8 @@ from steps.cluster.model import client, standby_role
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import AWAITS_APPROVAL, Approval
 from steps.core.advice import Risk, offer
-from steps.core.declare import RUNBOOK
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
+from steps.core.step_result import RUNBOOK
 from steps.core.submission import submit, without_defaults
 from steps.orchestration.frame.change import Plan
 from steps.runbooks.restore import request

@@ -13,9 +13,9 @@ from steps.cluster.model import standby_role
 from steps.cluster.model.application_account import ACCOUNT, UNFINISHED
 from steps.cluster.model.client import Kube
 from steps.cluster.state.application_login import ApplicationLogin
-from steps.core.declare import RUNBOOK
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
+from steps.core.step_result import RUNBOOK
 
 
 def apply_secrets(kube: Kube, connection: Connection, logins: Iterable[ApplicationLogin]) -> bool:

@@ -6,8 +6,8 @@ import sys
 import click
 import pytest
 
-from steps.core.declare import exit_with_error
 from steps.core.errors import Refused
+from steps.core.step_result import exit_with_error
 from steps.core.terminal import escape_controls
 from tiphys import cli
 from tiphys.commands import runs

@@ -18,11 +18,11 @@ from steps.cluster.model.policy.declaration import ENVIRONMENT, PROTECTED
 from steps.cluster.model.policy.declared import read_declarations
 from steps.cluster.model.policy.production import is_production
 from steps.cluster.model.resource import Cluster
-from steps.core.declare import RUNBOOK
 from steps.core.errors import Refused
 from steps.core.log import log
 from steps.core.outputs import write_output
 from steps.core.runbook import declarations
+from steps.core.step_result import RUNBOOK
 from steps.core.timestamps import parse_time
 
 CAN_ASK = "TIPHYS_CAN_ASK"

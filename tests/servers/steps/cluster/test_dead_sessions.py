@@ -26,7 +26,7 @@ from steps.cluster.operations.dead_sessions import end_dead_sessions
 from steps.cluster.operations.standby_fence import control_primary
 from steps.cluster.state import ledger
 from steps.cluster.state.activity.backup_lock import backup_lock_holders
-from steps.core import declare, own_pod
+from steps.core import declare, own_pod, step_result
 from steps.core.errors import Refused, Temporary
 from steps.core.threads import start_daemon
 from steps.migration.source import SourceServer
@@ -121,7 +121,7 @@ def vanished(name, shop, *options):
 @pytest.mark.slow
 def test_retry_resumes_a_vanished_restore(shop, kube, enter_pod, monkeypatch):
     monkeypatch.setattr(load, "LOCK_SECONDS", 2)
-    monkeypatch.setenv(declare.RUNBOOK, "restore")
+    monkeypatch.setenv(step_result.RUNBOOK, "restore")
     shop.commit("DROP SCHEMA app")
     pod = enter_pod()
     with vanished("restore", shop, "--backup=latest"):
@@ -239,7 +239,7 @@ def nothing(namespace: str, cluster: str, dry_run: bool) -> None:
 def test_dry_runs_and_checks_end_nothing(enter_pod, monkeypatch, runbook, dry_run, ends):
     cleared = []
     monkeypatch.setattr(dead_sessions, "end_dead_sessions", lambda _, cluster: cleared.append(cluster))
-    monkeypatch.setenv(declare.RUNBOOK, runbook)
+    monkeypatch.setenv(step_result.RUNBOOK, runbook)
     enter_pod()
     assert CliRunner().invoke(nothing, ["--namespace=tiphys", "--cluster=new", f"--dry-run={dry_run}"]).exit_code == 0
     assert cleared == ["new"] * ends

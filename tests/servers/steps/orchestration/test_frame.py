@@ -12,11 +12,12 @@ from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model import options as shared
 from steps.cluster.model.policy import approved_plan, protection
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
-from steps.core.declare import MUTEXES, RUNBOOK, option_field, parameter, step
+from steps.core.declare import MUTEXES, option_field, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.outputs import PLAN, UNCHANGED
 from steps.core.polling import use_clock
 from steps.core.runbook import BACKUP, REPAIR, Declaration
+from steps.core.step_result import RUNBOOK
 from steps.orchestration.frame.change import Change, Plan
 from tests.help.backups.scratch import workflow
 from tests.help.cluster.step_pods import create_pod, pod_on, running_status

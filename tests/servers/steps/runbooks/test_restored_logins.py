@@ -14,8 +14,8 @@ from steps.cluster.model.application_account import ACCOUNT
 from steps.cluster.state.topology import read_topology
 from steps.cluster.state.waiting import read_cluster
 from steps.core import advice
-from steps.core.declare import RUNBOOK
 from steps.core.registry import find_step
+from steps.core.step_result import RUNBOOK
 from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.restore.next_steps import conclude
 from tests.help.backups.binlogs import sql

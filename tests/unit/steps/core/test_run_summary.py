@@ -6,8 +6,9 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from steps.core.declare import RUNBOOK, option, parameter, step
+from steps.core.declare import option, parameter, step
 from steps.core.errors import Refused
+from steps.core.step_result import RUNBOOK
 from steps.drills.approval import drill_approval
 
 

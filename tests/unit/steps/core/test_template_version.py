@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from steps.cli import main
-from steps.core import declare, template_version
+from steps.core import step_result, template_version
 from steps.core.template_version import VARIABLE
 from tests.help.workflows.rendered_templates import manifests
 from tiphys.runs.log_lines import error_in
@@ -23,7 +23,7 @@ from tiphys.runs.log_lines import error_in
 def termination_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     file = tmp_path / "termination-log"
     file.touch()
-    monkeypatch.setattr(declare, "TERMINATION_LOG", file)
+    monkeypatch.setattr(step_result, "TERMINATION_LOG", file)
     monkeypatch.setattr(template_version, "version", lambda _package: "0.9.1")
     return file
 

@@ -6,7 +6,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from steps.core import declare
+from steps.core import declare, step_result
 from steps.core.errors import Refused
 from tests.help.local.engine_simulation import End
 from tests.help.workflows.rendered_templates import RETRY, drill, manifests, play
@@ -179,7 +179,7 @@ def fail(how: str) -> None:
 )
 def test_a_failed_step_writes_its_reason_as_the_termination_message(how, reason, tmp_path, monkeypatch):
     file = tmp_path / "termination-log"
-    monkeypatch.setattr(declare, "TERMINATION_LOG", file)
+    monkeypatch.setattr(step_result, "TERMINATION_LOG", file)
     outside_a_pod = CliRunner().invoke(fail, [f"--how={how}"])
     assert not file.exists()
     file.touch()
