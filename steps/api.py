@@ -16,7 +16,8 @@ from steps.core.outputs import outputs_folder
 from steps.core.polling import poll
 from steps.core.runbook import BACKUP, EXCLUSIVE, NO_LOCK, REPAIR, Declaration
 from steps.core.submission import submit
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.orchestration.rollback.custom import hold_lock
 
 __all__ = [

@@ -1,8 +1,8 @@
-"""A reason to refuse a run, with its cure. The frame of a change turns a plan's blockers into refusals or warnings."""
+"""A reason to refuse a run, with its cure. The frame of a change turns those that are accepted into warnings."""
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace
-from typing import Self, TypeVar
+from typing import Self
 
 from steps.core.advice import Advice, manual
 from steps.core.text import sentence
@@ -26,11 +26,23 @@ class Blocker:
         """Without `advice`, the cure is something that a person must do."""
         return cls(f"{seen}: {cure}", advice or (manual(sentence(cure), sentence(seen)),), name)
 
+    def __str__(self) -> str:
+        return self.text
 
-_Blocker = TypeVar("_Blocker", bound=Blocker)
+
+Refusal = Blocker | str
+"""A string is a reason that has no advice of its own, and cannot be accepted."""
 
 
-def split_blockers(blockers: Iterable[_Blocker], accepted: Collection[str]) -> tuple[list[_Blocker], list[str]]:
+def as_blockers(refusals: Iterable[Refusal]) -> list[Blocker]:
+    return [Blocker(each) if isinstance(each, str) else each for each in refusals]
+
+
+def cures(refusals: Iterable[Refusal]) -> list[Advice]:
+    return [advice for each in as_blockers(refusals) for advice in each.advice]
+
+
+def split_blockers(blockers: Iterable[Blocker], accepted: Collection[str]) -> tuple[list[Blocker], list[str]]:
     """Return the blockers that are not accepted, and a warning for each of the others."""
     unaccepted = []
     warnings = []
@@ -42,5 +54,5 @@ def split_blockers(blockers: Iterable[_Blocker], accepted: Collection[str]) -> t
         else:
             # The new value replaces the old one, so it must repeat the names that are already accepted.
             names = ",".join([each.name, *accepted])
-            unaccepted.append(replace(each, text=f"{each.text} (or set accept={names})"))
+            unaccepted.append(replace(each, text=f"{each.text} (or set accept={names})", name=""))
     return unaccepted, warnings

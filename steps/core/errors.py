@@ -19,14 +19,30 @@ class StepError(Exception):
         message: Describes what happened, what was expected, and what to do next.
         outputs: Partial outputs to write even though the step fails.
         advice: What to do next, best first.
+
+    Attributes:
+        opening: Precedes the message. It is what a refusal says about the changes so far.
+        sequels: Sentences that follow the message, such as the result of a rollback.
     """
 
     exit_code: int = 1
+    opening = ""
+    sequels: tuple[str, ...] = ()
 
     def __init__(self, message: str, outputs: Any = None, advice: Iterable[Advice] = ()) -> None:
         super().__init__(message)
         self.outputs = outputs
         self.advice = list(advice)
+
+    def __str__(self) -> str:
+        return f"{self.opening}{self.without_opening}"
+
+    @property
+    def without_opening(self) -> str:
+        return " ".join(filter(None, [super().__str__(), *self.sequels]))
+
+    def add_sequels(self, *sentences: str) -> None:
+        self.sequels += sentences
 
 
 class BadParameters(StepError):
@@ -44,7 +60,7 @@ class Refused(StepError):
 
     exit_code = 10
     UNCHANGED: ClassVar[str] = "Refused, nothing was changed: "
-    """The prefix of the messages that `because` builds."""
+    """The opening of the errors that `because` builds."""
 
     @classmethod
     def because(cls, reasons: Iterable[str], outputs: Any = None, advice: Iterable[Advice] = ()) -> Self:
@@ -52,7 +68,9 @@ class Refused(StepError):
 
         A dry run raises the same error, with its plan in `outputs`, so that scripts can rely on the exit code.
         """
-        return cls(f"{cls.UNCHANGED}{'; '.join(reasons)}.", outputs, advice)
+        error = cls(f"{'; '.join(reasons)}.", outputs, advice)
+        error.opening = cls.UNCHANGED
+        return error
 
 
 class VerdictFail(StepError):

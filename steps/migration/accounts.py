@@ -26,10 +26,11 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.config.native_password import NATIVE_PASSWORD
 from steps.cluster.model.move_record import Move, update
 from steps.cluster.state.operator.accounts import drop_statement, is_internal
+from steps.core.blocker import Blocker, Refusal
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.text import join_names
-from steps.migration.obstacle import Obstacle
+from steps.migration.blockers import cured_on_source
 from steps.migration.source import Schemas
 
 Account = tuple[str, str]
@@ -77,7 +78,7 @@ class Accounts:
     wanted: dict[Account, list[str]] = field(default_factory=dict, repr=False)
     unlock: list[Account] = field(default_factory=list)
     notes: dict[str, list[str]] = field(default_factory=dict)
-    obstacles: list[str] = field(default_factory=list)
+    obstacles: list[Refusal] = field(default_factory=list)
     origins: dict[Account, Account] = field(default_factory=dict)
     lacking_plugins: set[str] = field(default_factory=set)
 
@@ -157,7 +158,7 @@ def _map_hosts(result: Accounts, move: Move, taken: set[Account], referenced: se
             continue
         if new in taken or new in result.origins:
             seen = f"map-hosts would rename {name} to {'@'.join(new)}, which is taken"
-            result.obstacles.append(Obstacle.of(seen, "map single accounts instead, as in app@localhost=%"))
+            result.obstacles.append(Blocker.of(seen, "map single accounts instead, as in app@localhost=%"))
             continue
         create, *grants = result.wanted.pop(old)
         old_sql, new_sql = ddl_writer.sql_account(old), ddl_writer.sql_account(new)
@@ -196,19 +197,19 @@ def _hiding_obstacles(account: Account, root: str) -> list[str]:
     return []
 
 
-def _password_obstacle(account: Account, user: _User, *, has_plugin: bool) -> str:
+def _password_obstacle(account: Account, user: _User, *, has_plugin: bool) -> Blocker | None:
     name = "@".join(account)
     alter = f"ALTER USER {ddl_writer.sql_account(account)}"
     if not has_plugin:
         enable = "enable it (only MySQL 8.4 can)" if user.plugin == NATIVE_PASSWORD else "install it on each member"
         change = f"change the account on the source with {alter} IDENTIFIED WITH caching_sha2_password BY"
-        return Obstacle.of(
+        return Blocker.of(
             f"the cluster lacks the plugin {user.plugin} of {name}", f"{enable}, or {change} and its password"
         )
     if user.has_two_passwords:
         seen = f"the old password of {name} cannot be copied"
-        return Obstacle.on_source(seen, f"{alter} DISCARD OLD PASSWORD", cure="if no client uses it, run on the source")
-    return ""
+        return cured_on_source(seen, f"{alter} DISCARD OLD PASSWORD", cure="if no client uses it, run on the source")
+    return None
 
 
 def unmanaged_users(names: set[str]) -> set[str]:
@@ -247,7 +248,7 @@ def _definitions(connection: Connection, accounts: list[Account]) -> dict[Accoun
 def copy_accounts(kube: Kube, move: Move, target: Target, accounts: Accounts) -> Move:
     """Create, replace and drop the accounts that differ from the source's, and leave all of them locked."""
     if accounts.obstacles:
-        raise StepError(f"The accounts cannot be copied: {'; '.join(accounts.obstacles)}.")
+        raise StepError(f"The accounts cannot be copied: {'; '.join(map(str, accounts.obstacles))}.")
     wanted, before = accounts.wanted, pairs(move.accounts)
     unlock = sorted({*accounts.unlock, *(pairs(move.unlock) - before)})
     # Record the accounts first, because a retry would otherwise take them for the cluster's own.
@@ -276,7 +277,7 @@ def _complete(connection: Connection, account: Account, found: list[str], wanted
             _run(connection, account, grant)
 
 
-def rejected_accounts(scratch: Target, accounts: Accounts) -> list[Obstacle]:
+def rejected_accounts(scratch: Target, accounts: Accounts) -> list[Blocker]:
     """Create the accounts on a scratch server, and return an obstacle for each one that it rejects or changes."""
     errors: dict[Account, StepError] = {}
 
@@ -300,7 +301,7 @@ def rejected_accounts(scratch: Target, accounts: Accounts) -> list[Obstacle]:
             with recording(account):
                 _complete(connection, account, found, wanted[account])
     return [
-        Obstacle.of(f"the rehearsal failed for the account {'@'.join(account)}", str(error).rstrip("."))
+        Blocker.of(f"the rehearsal failed for the account {'@'.join(account)}", str(error).rstrip("."))
         for account, error in errors.items()
     ]
 

@@ -16,10 +16,10 @@ from steps.cluster.state.function_calls import Call, missing_calls, read_program
 from steps.cluster.state.operator.accounts import sql_command
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import manual
+from steps.core.blocker import Blocker
 from steps.core.submission import submit
 from steps.core.text import join_names, sentence
-from steps.migration.blocker import Blocker
-from steps.migration.obstacle import FUNCTIONS, SERVER_VARIABLES, TIME_ZONE
+from steps.migration.blockers import FUNCTIONS, SERVER_VARIABLES, TIME_ZONE, cured_on_members, cured_on_source
 from steps.migration.provider import setting_obstacle
 from steps.migration.source import Schemas
 
@@ -82,7 +82,7 @@ class Behavior:
                 yield Blocker.of(seen, "install it on each member, or change the callers", name=FUNCTIONS)
         if hashes:
             cure = "install the component classic_hashing"
-            yield Blocker.on_members("; ".join(hashes), self.cluster, _INSTALL_HASHES, cure=cure, name=FUNCTIONS)
+            yield cured_on_members("; ".join(hashes), self.cluster, _INSTALL_HASHES, cure=cure, name=FUNCTIONS)
 
     def system_time_zone(self) -> Iterator[Blocker]:
         """Yield the uses of the zone SYSTEM, if the operating systems are in different zones.
@@ -105,11 +105,11 @@ class Behavior:
             return
         if is_default:
             seen = f"{by_default}, so reconnect them after the change"
-            yield setting_obstacle(self._theirs, seen, "time_zone", zone, TIME_ZONE).as_blocker()
+            yield setting_obstacle(self._theirs, seen, "time_zone", zone, TIME_ZONE)
         if events:
             statements = [f"SET time_zone = {literal(_fixed_zone(offsets) or zone)}"]
             statements += [self._rescheduled(*event) for event in events]
-            yield Blocker.on_source(by_events, *statements, name=TIME_ZONE)
+            yield cured_on_source(by_events, *statements, name=TIME_ZONE)
 
     def _rescheduled(self, schema: str, name: str, definer: str) -> str:
         """Return a statement that repeats an event's schedule, and so gives it the time zone of the session."""
@@ -134,7 +134,7 @@ class Behavior:
         for name, value in persisted.items():
             seen = f"only the source has {name}={value}"
             statement = f"SET PERSIST {name} = {literal(value)}"
-            yield Blocker.on_members(seen, self.cluster, statement, cure="persist that value", name=SERVER_VARIABLES)
+            yield cured_on_members(seen, self.cluster, statement, cure="persist that value", name=SERVER_VARIABLES)
 
     def _differs(self, name: str) -> bool:
         theirs, ours = (each.get(name, "").replace("utf8mb3", "utf8") for each in (self._theirs, self._ours))

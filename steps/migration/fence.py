@@ -14,9 +14,9 @@ from steps.backups.loading.read_only import read_only_on_server
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, unquoted
 from steps.clients.mysql.name_pattern import like_pattern
 from steps.cluster.model.move_record import Move
+from steps.core.blocker import Blocker
 from steps.core.text import join_names
-from steps.migration.blocker import Blocker
-from steps.migration.obstacle import STAYING_SCHEMAS
+from steps.migration.blockers import STAYING_SCHEMAS, cured_on_source
 from steps.migration.source import Schemas, read_privileges
 
 OLDEST = (8, 0, 22)
@@ -54,7 +54,7 @@ def choose_fence(source: Connection, move: Move) -> Fence:
     elif lacking := _without_alter(source, writable_schemas(source, move)):
         grants = [f"GRANT ALTER ON {quoted(name)}.* TO {move.login}" for name in lacking]
         cure = "to stop only the writes to the moved schemas, run on the source"
-        blocker = Blocker.on_source(seen, *grants, cure=cure, name=STAYING_SCHEMAS)
+        blocker = cured_on_source(seen, *grants, cure=cure, name=STAYING_SCHEMAS)
     else:
         return Fence(staying, by_schema=True)
     return Fence(staying, blockers=[blocker] if staying else [])

@@ -13,13 +13,13 @@ from steps.clients.mysql.name_pattern import like_pattern
 from steps.cluster.model.move_record import Move
 from steps.cluster.state.topology import server_addresses
 from steps.cluster.state.waiting import ClusterSnapshot
+from steps.core.blocker import Blocker
 from steps.core.errors import BadParameters
 from steps.core.parameters import Text
 from steps.core.submission import submit
 from steps.core.text import join_names
 from steps.migration.accounts import Account, Accounts
-from steps.migration.blocker import Blocker
-from steps.migration.obstacle import LOGINS
+from steps.migration.blockers import LOGINS, cured_on_source
 
 HOST_MAP = Text("pairs such as localhost=%, separated by commas", "A-Za-z0-9_$.%:/@=, -", 4000)
 _REQUIREMENTS = "SELECT CAST(user AS CHAR), CAST(host AS CHAR), CAST(plugin AS CHAR), ssl_type FROM mysql.user"
@@ -96,4 +96,4 @@ def _requirement_blockers(account: Account, plugin: str, tls: str) -> Iterator[B
     if tls in ("X509", "SPECIFIED"):
         seen = f"{name} requires a client certificate or a cipher, but a Router makes its own TLS connection"
         cure = "if its password is enough, run on the source"
-        yield Blocker.on_source(seen, f"ALTER USER {sql_account(account)} REQUIRE SSL", cure=cure, name=LOGINS)
+        yield cured_on_source(seen, f"ALTER USER {sql_account(account)} REQUIRE SSL", cure=cure, name=LOGINS)

@@ -11,10 +11,11 @@ from mysql.connector import errorcode
 
 from steps.backups.dump_format.needed_accounts import with_grantees
 from steps.clients.mysql.connection import Connection, query
+from steps.core.blocker import Blocker, Refusal
 from steps.core.polling import poll
 from steps.core.text import counted, join_names
 from steps.migration.accounts import Account, Accounts, unmanaged_users, with_lock
-from steps.migration.obstacle import Obstacle
+from steps.migration.blockers import cured_on_source
 from steps.migration.source import is_replica, read_privileges
 
 PASSING_SECONDS = 2
@@ -46,9 +47,9 @@ class OtherWriters:
         prepared: The obstacle about prepared XA transactions, if there is one. A copy would lack those.
     """
 
-    obstacles: tuple[str, ...]
+    obstacles: tuple[Refusal, ...]
     unchecked: tuple[str, ...]
-    prepared: str = ""
+    prepared: Refusal = ""
 
 
 def can_freeze(source: Connection) -> bool:
@@ -68,7 +69,7 @@ def find_other_writers(
     """
     obstacles = list(_other_servers(source))
     unchecked = []
-    about_prepared = ""
+    about_prepared: Refusal = ""
     # An XA transaction that has written can be prepared and committed even with super_read_only.
     # Read the open ones first, so that one that is prepared meanwhile is not missed.
     if unprepared := lasting_rows(lambda: set(query(source, _OPEN_XA))):
@@ -88,7 +89,7 @@ def find_other_writers(
     else:
         if prepared:
             transactions = counted(len(prepared), "prepared XA transaction")
-            about_prepared = Obstacle.of(
+            about_prepared = Blocker.of(
                 f"the source has {transactions}", "commit or roll back each one that XA RECOVER lists"
             )
             obstacles.append(about_prepared)
@@ -119,7 +120,7 @@ def _binds_all(source: Connection, by_schema: bool) -> bool:
 
 def exempt_obstacles(
     source: Connection, accounts: Accounts, accepted_users: Collection[str] = (), *, by_schema: bool
-) -> list[Obstacle]:
+) -> list[Blocker]:
     """Return an obstacle if plain read_only would not be enough. Once that is set, the applications cannot write."""
     if _binds_all(source, by_schema):
         return []
@@ -128,10 +129,10 @@ def exempt_obstacles(
     users = {name.rpartition("@")[0] for name in exempt}.union(filter(None, accepted_users))
     seen = f"read_only does not stop {join_names(exempt)}, because of SUPER or CONNECTION_ADMIN"
     acceptance = f"set accept-users={','.join(sorted(users))} for cut-over"
-    return [Obstacle.of(seen, f"revoke that or lock the accounts on the source, or if they do not write, {acceptance}")]
+    return [Blocker.of(seen, f"revoke that or lock the accounts on the source, or if they do not write, {acceptance}")]
 
 
-def _other_servers(source: Connection) -> Iterator[str]:
+def _other_servers(source: Connection) -> Iterator[Refusal]:
     nodes = dict(query(source, "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_size'")).get("wsrep_cluster_size", 0)
     if int(nodes) > 1:
         yield f"the source is one of {nodes} Galera nodes, and the others would go on taking writes: shut them down"
@@ -141,7 +142,7 @@ def _other_servers(source: Connection) -> Iterator[str]:
     elif channels:
         names = join_names([repr(name) for name in channels])
         seen = f"the source is a replica with the stopped channel {names}, whose primary may still take writes"
-        yield Obstacle.on_source(seen, "RESET REPLICA ALL", cure="if it does not, run on the source")
+        yield cured_on_source(seen, "RESET REPLICA ALL", cure="if it does not, run on the source")
 
 
 def _unbound_users(source: Connection) -> set[str]:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from steps.migration.obstacle import Obstacle
+from steps.core.blocker import Blocker
+from steps.migration.blockers import cured_on_source
 
 
 def is_azure(variables: Mapping[str, str]) -> bool:
@@ -25,8 +26,8 @@ def _place_of_settings(variables: Mapping[str, str]) -> str:
 
 def setting_obstacle(
     variables: Mapping[str, str], seen: str, setting: str, value: int | str, name: str = ""
-) -> Obstacle:
+) -> Blocker:
     """Return an obstacle that a new value of one of the source's settings removes."""
     if place := _place_of_settings(variables):
-        return Obstacle.of(seen, f"set {setting} to {value} in {place} of the source", name=name)
-    return Obstacle.on_source(seen, f"SET PERSIST {setting} = {value!r}", name=name)
+        return Blocker.of(seen, f"set {setting} to {value} in {place} of the source", name=name)
+    return cured_on_source(seen, f"SET PERSIST {setting} = {value!r}", name=name)

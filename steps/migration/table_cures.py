@@ -5,7 +5,8 @@ from __future__ import annotations
 from steps.backups.dump_format.server_schema import TableInfo
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.tokens import tokenize
-from steps.migration.obstacle import Obstacle
+from steps.core.blocker import Blocker
+from steps.migration.blockers import cured_on_source
 
 _ACCEPT_OLD_DATES = "SET SESSION sql_mode = 'STRICT_ALL_TABLES,ALLOW_INVALID_DATES'"
 _HAS_INVISIBLE_COLUMNS = (8, 0, 23)
@@ -18,7 +19,7 @@ SELECT CONCAT_WS(',', partition_expression, subpartition_expression) FROM inform
 """
 
 
-def unfit_table(source: Connection, table: TableInfo) -> Obstacle | None:
+def unfit_table(source: Connection, table: TableInfo) -> Blocker | None:
     if table.has_key and table.engine == "InnoDB":
         return None
     name = [table.schema, table.name]
@@ -34,7 +35,7 @@ def unfit_table(source: Connection, table: TableInfo) -> Obstacle | None:
         changes += _new_key(source, table, counter)
     full_name = f"{quoted(table.schema)}.{quoted(table.name)}"
     seen = f"table {full_name} needs InnoDB and a primary key"
-    return Obstacle.on_source(seen, _ACCEPT_OLD_DATES, f"ALTER TABLE {full_name} {', '.join(changes)}")
+    return cured_on_source(seen, _ACCEPT_OLD_DATES, f"ALTER TABLE {full_name} {', '.join(changes)}")
 
 
 def _new_key(source: Connection, table: TableInfo, counter: str) -> list[str]:

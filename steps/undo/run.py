@@ -134,7 +134,7 @@ class _Attempt:
                 self._derive()
                 self._run_on_primary()
         except Refused as error:
-            self._record_refusal(str(error))
+            self._record_refusal(error)
         except sqlite3.OperationalError as error:
             advice = "It needs free space in /tmp for about twice the size of the transactions"
             raise StepError(f"The step cannot use its work file ({error}). {advice}.") from error
@@ -178,16 +178,16 @@ class _Attempt:
             advice = f"To restore only the logged rows, set accept={MISSING_CASCADES}"
             raise Refused.because([f"{problem}. {advice}"]) from None
 
-    def _record_refusal(self, message: str) -> None:
+    def _record_refusal(self, error: Refused) -> None:
         result = self._result
         if result.undone or result.uncounted:
-            result.verdict, result.problem = Verdict.INCOMPLETE, message.removeprefix(Refused.UNCHANGED).rstrip(".")
+            result.verdict, result.problem = Verdict.INCOMPLETE, error.without_opening.rstrip(".")
             return
-        if self._request.apply and not self._has_read_progress:
+        if error.opening and self._request.apply and not self._has_read_progress:
             # Say "this attempt changed nothing", because an earlier pod may have changed rows.
             # After `argo retry`, `resumed` is false if the earlier pod had released the cluster lock.
-            message = message.replace(Refused.UNCHANGED, "Refused, this attempt changed nothing: ")
-        result.verdict, result.problem = Verdict.REFUSED, message
+            error.opening = "Refused, this attempt changed nothing: "
+        result.verdict, result.problem = Verdict.REFUSED, str(error)
 
     def _clean_up(self) -> None:
         self._server.run("ROLLBACK")

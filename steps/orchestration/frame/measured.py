@@ -21,7 +21,9 @@ from steps.drills.workload.measure import (
     endpoint_to_watch,
 )
 from steps.drills.workload.verification import clear_unless_diverged
-from steps.orchestration.frame.change import Change, Found, Options, Outputs, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.definition import Options, Outputs
+from steps.orchestration.frame.plan import Found, Plan
 from steps.orchestration.measured import ROUTERS, SWITCH, MeasuredRun
 
 if TYPE_CHECKING:
@@ -65,14 +67,12 @@ class MeasuredChange(Change[Options, Outputs, Found], MeasuredRun):
             self.kube, self.cluster, options.app_url, options.app_verify_tls, measure=options.measure
         )
 
-    def _own_plan(self) -> Plan[Found]:
-        plan = super()._own_plan()
+    def note_plan(self, plan: Plan[Found]) -> None:
         self.measures = self.measures and plan.measures and role_of(self.resource).is_primary
-        return plan
 
-    def _shared_refusals(self, found: Found | None = None) -> list[str]:
+    def start_refusals(self, found: Found | None) -> list[str]:
         self.app_endpoint  # noqa: B018 (an invalid URL must also fail a dry run)
-        refusals = super()._shared_refusals(found)
+        refusals = super().start_refusals(found)
         has_no_router = self.measures and not self.snapshot.ready_routers
         return [*refusals, NO_ROUTER] if has_no_router else refusals
 
@@ -128,14 +128,14 @@ class MeasuredChange(Change[Options, Outputs, Found], MeasuredRun):
                 self._save_downtime(sampled)
 
     def _save_downtime(self, seconds: float) -> None:
-        with self._history_store.updating() as history:
+        with self.history_store.updating() as history:
             history.write_downtime = max(history.write_downtime or 0.0, seconds)
 
     def _save_impact(self, impact: MeasuredImpact) -> None:
         """Replace the samples of this attempt with its exact result."""
         seconds = impact.write.longest
-        with self._history_store.updating() as history:
-            history.write_downtime = max(self._earlier_history.write_downtime or 0.0, seconds)
+        with self.history_store.updating() as history:
+            history.write_downtime = max(self.earlier.history.write_downtime or 0.0, seconds)
             # A known cause takes less time than the outage, because the Routers must still follow.
             is_explained = history.pause_seconds > seconds / 2
             if seconds > LONG_PAUSE_SECONDS and not is_explained:
@@ -159,7 +159,7 @@ class MeasuredChange(Change[Options, Outputs, Found], MeasuredRun):
     def current_primary(self) -> str:
         """Return the primary's pod for the outputs, or an empty string if it cannot be determined."""
         try:
-            return self._live_group.topology().primary_pod
+            return self.group.topology().primary_pod
         except StepError:
             return ""
 

@@ -8,7 +8,7 @@ import click
 from steps.cluster.model.policy.approval import ApprovalOutputs
 from steps.core.advice import CLAIMED, Advice, Risk, manual
 from steps.core.declare import option, parameter
-from steps.orchestration.frame.change import Decision
+from steps.orchestration.frame.plan import Decision
 
 dry_by_default = option(
     "--dry-run", type=click.BOOL, default=True, help="Only show the plan. Set false to carry it out."

@@ -35,7 +35,8 @@ from steps.core.errors import Refused, StepError, Temporary
 from steps.core.parameters import OBJECT_NAME
 from steps.core.submission import submit
 from steps.core.text import wrapped
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.create_database import names
 from steps.runbooks.create_database.runbook import RUNBOOK
 

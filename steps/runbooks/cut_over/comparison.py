@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 
@@ -23,6 +24,7 @@ from steps.clients.mysql.held_gtids import executed
 from steps.cluster.state.move_channel import Position, read_status
 from steps.cluster.state.replication_wait import wait_until_applied
 from steps.cluster.state.topology import Topology
+from steps.core.blocker import Refusal
 from steps.core.rate_limit import RateLimiter
 from steps.core.text import counted
 from steps.core.threads import map_in_threads
@@ -54,12 +56,12 @@ class Comparison:
     summary: str = ""
     notes: list[str] = field(default_factory=list)
 
-    def run(self) -> list[str]:
+    def run(self) -> Sequence[Refusal]:
         """Return the differences."""
         self.since = str(own_transactions(self.channel.connection))
         return repeat_after_ddl(self._compare)
 
-    def _compare(self) -> list[str]:
+    def _compare(self) -> Sequence[Refusal]:
         channel, schemas = self.channel, Schemas.of(self.channel.move)
         with ExitStack() as stack:
             online = self.topology.online_members
@@ -79,7 +81,7 @@ class Comparison:
                 if read_status(channel.connection).applied != position:
                     raise SnapshotLost(f"The channel did not stop at {position}.")
             if unfit := [cure for table in theirs.tables.values() if (cure := unfit_table(snapshot.control, table))]:
-                return list(unfit)
+                return unfit
             if differences := compare_definitions(theirs, ours):
                 return differences
             _, self.notes = differences_of(theirs, ours)

@@ -24,6 +24,7 @@ from steps.cluster.model.policy.approval import ApprovalOutputs
 from steps.cluster.state.move_channel import read_status
 from steps.cluster.state.replication_wait import wait_until_applied
 from steps.core.advice import Risk, check_cluster, offer
+from steps.core.blocker import Blocker, Refusal, cures
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
@@ -34,18 +35,24 @@ from steps.core.text import join_names, wrapped
 from steps.core.threads import map_in_threads
 from steps.migration.accounts import Accounts, choose_accounts, copy_accounts, with_lock
 from steps.migration.behavior import Behavior
-from steps.migration.blocker import Blocker
+from steps.migration.blockers import (
+    FUNCTIONS,
+    LOGINS,
+    SERVER_VARIABLES,
+    STAYING_SCHEMAS,
+    TIME_ZONE,
+)
 from steps.migration.channel import Channel, open_channel
 from steps.migration.definitions import differences_of
 from steps.migration.ending import freeze, open_cluster, settle
 from steps.migration.fence import Fence, choose_fence, writable_schemas
 from steps.migration.logins import login_blockers
-from steps.migration.obstacle import FUNCTIONS, LOGINS, SERVER_VARIABLES, STAYING_SCHEMAS, TIME_ZONE, cures
 from steps.migration.other_writers import can_freeze, exempt_obstacles, find_other_writers
 from steps.migration.source import COUNTER, Schemas, SourceServer, read_position
 from steps.migration.table_cures import unfit_table
 from steps.migration.table_locks import locking_sessions, wait_for_table_locks
-from steps.orchestration.frame.change import Change, Decision, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Decision, Plan
 from steps.runbooks.cut_over import writes
 from steps.runbooks.cut_over.comparison import Comparison, is_untouched
 from steps.runbooks.cut_over.report import CutOverOutputs, report
@@ -181,8 +188,8 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
             seen = f"not all members are ONLINE ({topology.summary()})"
             advice = check_cluster(self.cluster, "Not all members are ONLINE.")
             blockers.append(Blocker.of(seen, "repair the cluster", advice, name=MISSING_MEMBERS))
-        if self._is_blocked(blockers):
-            return Plan(blockers=blockers)
+        if self.is_blocked(blockers):
+            return Plan(refusals=blockers)
         target = Target(topology.primary.address, self.credentials)
         with open_channel(target, move) as channel:
             return self._plan_switch(found, target, channel, blockers)
@@ -201,19 +208,19 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
             exempt = exempt_obstacles(source, accounts, self.options.accepted_users, by_schema=fence.by_schema)
             refusals = [*accounts.obstacles, *others.obstacles, *exempt]
             instruction = "" if fence.by_schema else self._instruction(source)
-        unaccepted, accepted = self._split_blockers(blockers)
+        unaccepted, accepted = self.apply_accept(blockers)
         accepted += others.unchecked
         found = replace(found, accounts=accounts, fence=fence, instruction=instruction, accepted=accepted)
         warnings = list(filter(None, [instruction, *others.unchecked, *accounts.describe()]))
         if refusals or unaccepted:
-            return Plan(refusals=refusals, blockers=blockers, warnings=warnings, advice=cures(refusals))
+            return Plan(refusals=[*refusals, *blockers], warnings=warnings)
         channel.catch_up(self.source, self.options.max_lag_seconds)
         is_compared = bool(found.since) and is_untouched(channel, target, found.since)
         if not is_compared:
             comparison = Comparison(self.source, channel, self.snapshot.topology, self.credentials)
             if differences := self._compare_rows(comparison):
                 # A new copy helps only if the source needs no change.
-                return Plan(refusals=differences[:20], advice=cures(differences) or [found.move.start_over()])
+                return Plan(refusals=differences[:20], advice=[] if cures(differences) else [found.move.start_over()])
             warnings += comparison.notes
             found = replace(found, since=comparison.since, comparison=comparison.summary)
         if self.dry_run:
@@ -221,7 +228,7 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         return Plan(
             found=found,
             actions=self._actions(found),
-            blockers=blockers,
+            refusals=blockers,
             warnings=warnings,
             details=wrapped(found.comparison),
             seconds=self.options.wait_seconds + 3600,
@@ -261,7 +268,7 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
             "remove the channel, enable the events, and unlock the accounts, which cannot be undone",
         ]
 
-    def _compare_rows(self, comparison: Comparison) -> list[str]:
+    def _compare_rows(self, comparison: Comparison) -> Sequence[Refusal]:
         """Return the differences between the source and the copy. If there are none, let the cluster catch up."""
         started = time.monotonic()
         if differences := comparison.run():
@@ -327,7 +334,7 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
             raise StepError("The cluster did not apply the source's last transaction within max-lag-seconds.")
         theirs, ours = map_in_threads(lambda connection: read_inventory(connection, schemas), [source, target])
         differences, self._remaining_differences = differences_of(theirs, ours)
-        differences += filter(None, (unfit_table(source, table) for table in theirs.tables.values()))
+        differences += [each.text for table in theirs.tables.values() if (each := unfit_table(source, table))]
         if differences:
             raise StepError(f"The definitions differ: {'; '.join(differences[:20])}.")
         _raise_counters(target, theirs, ours)
@@ -367,18 +374,18 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
             if with_lock(target, move.unlock, locked=True) or read_status(target).receiver:
                 raise StepError(f"{self.cluster} still has a locked account or the channel.")
             gtids = str(executed(target))
-        topology = self._live_group.topology()
+        topology = self.group.topology()
         wait_until_applied(topology, self.credentials, gtids)
 
     def outputs(self, summary: str, found: _Found | None) -> CutOverOutputs:
         move = last_move(self.kube.cluster(self.cluster))
         if not (move and move.has_cut_over):
-            return CutOverOutputs(None if self._failure else 0, "", summary, None)
+            return CutOverOutputs(None if self.failure else 0, "", summary, None)
         details = []
         if found:
             accounts = self._copied_accounts or found.accounts
             details = [found.comparison, *self._remaining_differences, *found.accepted, *accounts.describe()]
-        return report(move, self.kube.namespace, details, self._failure)
+        return report(move, self.kube.namespace, details, self.failure)
 
     def preflight_outputs(self, decision: Decision[_Found]) -> PreflightOutputs:
         found = decision.found

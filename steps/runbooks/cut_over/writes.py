@@ -25,7 +25,7 @@ def is_read_only(source: Connection, accounts: Accounts, accepted_users: Collect
 def require_no_other_writers(source: Connection, accepted_users: Collection[str], *, by_schema: bool) -> None:
     """Raise StepError if something could still take a write, although the source is read-only."""
     if obstacles := find_other_writers(source, accepted_users, by_schema=by_schema).obstacles:
-        raise StepError(f"The source has not stopped: {'; '.join(obstacles)}.")
+        raise StepError(f"The source has not stopped: {'; '.join(map(str, obstacles))}.")
 
 
 def require_no_writes(server: SourceServer, source: Connection, move: Move, since: Position) -> None:

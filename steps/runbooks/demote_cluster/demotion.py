@@ -28,7 +28,8 @@ from steps.core.polling import poll
 from steps.core.termination import fail_on_sigterm
 from steps.core.text import join_names
 from steps.migration.other_writers import find_other_writers
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.orchestration.standby.exemptions import Exemptions
 from steps.orchestration.standby.opening import FAILOVER_SECONDS, alter_events
 from steps.orchestration.standby.own_archive import patience, run_schedule_now, running_archive, wait_until_archived
@@ -83,7 +84,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
         history = archive.archive.history.name
         refusals += self._successor_refusals(successor, history)
         blockers = self._skip_blockers(successor)
-        if self.dry_run and not refusals and not self._is_blocked(blockers):
+        if self.dry_run and not refusals and not self.is_blocked(blockers):
             reason = "Start promote-standby at the other site first, and wait until it waits for the record."
             offer(resubmit(RUNBOOK.name, self.options, reason, Risk.DOWNTIME))
         events = read_group_events(self.snapshot.topology, self.credentials, recorded_events(self.resource))
@@ -91,8 +92,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
         return Plan(
             found=Role(uid=role.uid, phase=Phase.DEMOTING, standby_id=successor, history=history),
             actions=actions,
-            refusals=refusals,
-            blockers=blockers,
+            refusals=[*refusals, *blockers],
             warnings=[f"These events do not run now, and will stay off: {join_names(unknown)}."] if unknown else [],
             switches=True,
         )
@@ -149,7 +149,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
                 self._archived_gtids(primary, role)  # A dead archiver must be found while the application still works.
                 role = self._stop_events(primary, role)
                 primary.prepare_fence()
-                stopped_at = fence_at_quiet_moment(primary, rules, self._history_store)
+                stopped_at = fence_at_quiet_moment(primary, rules, self.history_store)
             role = change_role(self.kube, self.cluster, role, replace(role, fenced_at=role.fenced_at or stopped_at))
             role = self._stop_events(primary, role)  # The application may have created one meanwhile.
             if writers := list(unbound_writers(primary, rules.accepted)):
@@ -217,7 +217,7 @@ def unbound_writers(primary: Primary, accepted: Collection[str]) -> Iterator[str
             f"or if no client will write through them, set accept={PROCEDURES}"
         )
     others = find_other_writers(primary.connection)
-    yield from (*others.obstacles, *others.unchecked)
+    yield from (*map(str, others.obstacles), *others.unchecked)
 
 
 def wait_for_events(primary: Primary, seconds: float) -> None:

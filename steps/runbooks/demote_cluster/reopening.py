@@ -8,7 +8,8 @@ from steps.cluster.model.standby_role import Phase, Role, role_of
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.submission import submit
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.orchestration.standby.opening import open_cluster, prove_open, reopen, resume_opened_events
 from steps.orchestration.standby.preflight import with_claim
 from steps.orchestration.standby.records import Kind, Record, promoted_cluster

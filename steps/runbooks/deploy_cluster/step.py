@@ -68,7 +68,8 @@ from steps.core.errors import Refused, Temporary
 from steps.core.log import log
 from steps.core.polling import now, poll_until
 from steps.core.text import counted, sentence
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.deploy_cluster.earlier import Earlier, find_earlier
 from steps.runbooks.deploy_cluster.runbook import RUNBOOK
 from steps.runbooks.deploy_cluster.safeguards import new_labels, refuse_drills_from_event, start_protection
@@ -203,7 +204,7 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
     def __init__(self, options: DeployOptions) -> None:
         super().__init__(options)
         self._is_part_of_restore = stored_request.VARIABLE in os.environ
-        self._adds_guard_events = not self._is_part_of_restore  # A restore adds them when it has loaded the data.
+        self.adds_guard_events = not self._is_part_of_restore  # A restore adds them when it has loaded the data.
 
     def plan(self) -> Plan[_Found]:
         kube, cluster = self.kube, self.cluster

@@ -30,7 +30,8 @@ from steps.core.parameters import Text
 from steps.core.polling import poll
 from steps.core.text import counted, join_names
 from steps.orchestration.diagnosis.follow_up import remaining_advice
-from steps.orchestration.frame.change import Change, Decision, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Decision, Plan
 from steps.runbooks.end_sessions.kill import close_if_unused, end_named, idle_connections
 from steps.runbooks.end_sessions.request import Named, parse_names
 from steps.runbooks.end_sessions.runbook import RUNBOOK

@@ -36,7 +36,8 @@ from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.termination import fail_on_sigterm
 from steps.core.text import counted, join_names
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.import_sql.runbook import RUNBOOK
 from steps.sql_import.load import Request, Result, check_existing, import_file
 from steps.sql_import.script.server import remove_recorded, scratch_on_demand
@@ -161,7 +162,7 @@ class SqlImport(Change[ImportOptions, ImportOutputs, None]):
         self.lost = wait_for_load(self.target, self.read_topology, self.before)
 
     def after_failure(self, failure: str) -> str:
-        return failure  # `apply` has already removed the scratch server and the staged tables.
+        return ""  # `apply` has already removed the scratch server and the staged tables.
 
     def conclude(self, found: None) -> None:
         assert self.result is not None

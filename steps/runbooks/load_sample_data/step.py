@@ -16,7 +16,8 @@ from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, StepError, Temporary
 from steps.core.log import log, progress
 from steps.core.parameters import Text
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.load_sample_data.data import MIN_ROWS, plan_blocks
 from steps.runbooks.load_sample_data.load import (
     DataSet,

@@ -15,10 +15,11 @@ from steps.clients.mysql.name_pattern import suggestion
 from steps.cluster.health.storage import resize_advice
 from steps.cluster.state.facts.values import Volume
 from steps.core.advice import Advice
+from steps.core.blocker import Blocker, Refusal
 from steps.core.submission import submit
 from steps.core.text import format_bytes, join_names
+from steps.migration.blockers import cured_on_source
 from steps.migration.channel import ANONYMOUS_MODES
-from steps.migration.obstacle import Obstacle
 from steps.migration.provider import is_azure, setting_obstacle
 from steps.migration.source import MAX_PASSWORD_BYTES, PRIVILEGES, Schemas, SourceServer, is_replica, read_privileges
 from steps.migration.table_cures import unfit_table
@@ -49,14 +50,14 @@ class Preflight:
     def is_supported(self) -> bool:
         return "mariadb" not in self.version.lower() and tuple(map(int, re.findall(r"\d+", self.version)[:3])) >= OLDEST
 
-    def account(self) -> Iterator[str]:
+    def account(self) -> Iterator[Refusal]:
         if missing := ", ".join(name for name in PRIVILEGES if name not in self.privileges):
-            yield Obstacle.on_source("the account lacks privileges", f"GRANT {missing} ON *.* TO {self.login}")
+            yield cured_on_source("the account lacks privileges", f"GRANT {missing} ON *.* TO {self.login}")
         for (grant,) in query(self.source, "SHOW GRANTS"):
             if found := re.match(rf"REVOKE (.*?) ON ({QUOTED_NAME})", grant):
                 lost = ", ".join(name for name in PRIVILEGES if name in found[1].split(", "))
                 if lost and self.schemas.schema(unquoted(found[2])):
-                    yield Obstacle.on_source("a REVOKE hides objects", f"GRANT {lost} ON {found[2]}.* TO {self.login}")
+                    yield cured_on_source("a REVOKE hides objects", f"GRANT {lost} ON {found[2]}.* TO {self.login}")
 
     def settings(self) -> Iterator[str]:
         if max(release_of(self.version), (8, 4)) > release_of(self.ours["version"]):
@@ -79,7 +80,7 @@ class Preflight:
             if self.theirs.get(name) != self.ours.get(name):
                 yield f"the source has {name}={self.theirs.get(name)}: deploy a new cluster with that in its mycnf"
 
-    def replication(self, cluster: str, server_ids: Sequence[str]) -> Iterator[str]:
+    def replication(self, cluster: str, server_ids: Sequence[str]) -> Iterator[Refusal]:
         theirs = self.theirs
         if theirs["binlog_format"] != "ROW":
             seen = f"binlog_format is {theirs['binlog_format']}, and the clients must reconnect after it is changed"
@@ -102,13 +103,11 @@ class Preflight:
         if "SELECT" in self.privileges and query(self.source, "SHOW TABLES FROM mysql LIKE 'rds_configuration'"):
             hours = min(hours, 168)  # The maximum of RDS.
             if any(int(value or 0) < hours for (value,) in query(self.source, _RDS_HOURS)):
-                yield Obstacle.on_source(
-                    too_soon, f"CALL mysql.rds_set_configuration('binlog retention hours', {hours})"
-                )
+                yield cured_on_source(too_soon, f"CALL mysql.rds_set_configuration('binlog retention hours', {hours})")
         elif is_purged_soon or is_purged_at_once:
             yield setting_obstacle(theirs, too_soon, "binlog_expire_logs_seconds", 3600 * hours)
 
-    def objects(self) -> Iterator[str]:
+    def objects(self) -> Iterator[Refusal]:
         names = Schemas().on(self.source)
         for pattern in (*self.schemas.include, *self.schemas.exclude):
             if not any(fnmatchcase(name, pattern) for name in [*names, *self.schemas.system_schemas]):
@@ -147,13 +146,13 @@ class Preflight:
             yield "Oracle does not support replication from MySQL 8.0 to 9. Prefer a cluster of 8.4."
 
 
-def _same_server_id(cluster: str, server_id: str) -> Obstacle:
+def _same_server_id(cluster: str, server_id: str) -> Blocker:
     """The operator fixes a cluster's IDs when it is created. The target of a move is empty, so it can be replaced."""
     seen = f"the source and a member of {cluster} both have the server_id {server_id}"
     name = f"{cluster[:24].rstrip('-')}-new"
     why = f"A new cluster gets its own server IDs. Add the options with which {cluster} was deployed, and move into it."
     cure = f"deploy a cluster with another name, such as {name}, and move into that one"
-    return Obstacle.of(seen, cure, submit("deploy-cluster", why, cluster=name))
+    return Blocker.of(seen, cure, submit("deploy-cluster", why, cluster=name))
 
 
 def _stored_bytes(connection: Connection, schemas: Schemas) -> int:

@@ -17,11 +17,12 @@ from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.error_numbers import suppress_mysql
 from steps.clients.mysql.tokens import tokenize
 from steps.cluster.model.client import Kube
+from steps.core.blocker import Blocker
 from steps.core.errors import StepError
 from steps.core.text import counted, join_names
 from steps.migration.accounts import Accounts, rejected_accounts
+from steps.migration.blockers import cured_on_source
 from steps.migration.definitions import differences_of
-from steps.migration.obstacle import Obstacle
 from steps.migration.rehearsal import dump_definitions, imitate_cluster, load_definitions, scratch_server
 from steps.migration.source import Schemas, SourceServer, repeat_after_ddl
 
@@ -39,7 +40,7 @@ class Rehearsed:
         summary: A sentence about what was tried.
     """
 
-    obstacles: list[Obstacle] = field(default_factory=list)
+    obstacles: list[Blocker] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     summary: str = ""
 
@@ -93,24 +94,24 @@ class Rehearsal:
         absent = theirs.definitions.keys() - ours.definitions.keys() if rejected else set()
         differences, notes = differences_of(theirs, ours, ignored=absent)
         cure = "create it again on the source, with a definition that both versions show in the same way"
-        obstacles += [Obstacle.of(f"in the rehearsal, {each}", cure) for each in differences]
+        obstacles += [Blocker.of(f"in the rehearsal, {each}", cure) for each in differences]
         obstacles += rejected_accounts(scratch, self.accounts)
         tried = f"{counted(len(theirs.definitions), 'object')} and {counted(len(self.accounts.wanted), 'account')}"
         return Rehearsed(obstacles, notes, f"The rehearsal has tried {tried} on a scratch server.")
 
-    def _rejection(self, scratch: Connection, item: MissingObject, theirs: Inventory) -> Obstacle:
+    def _rejection(self, scratch: Connection, item: MissingObject, theirs: Inventory) -> Blocker:
         version = ".".join(map(str, scratch.server_version or ()))
         seen = f"MySQL {version} rejects {item} ({' '.join(item.reason.split()).rstrip('.')})"
         name = _object_of(item, theirs)
         if item.error_number == _NO_KEYRING and name:
             cure = "deploy a cluster that has spec.keyring, or store the table unencrypted, and run on the source"
-            return Obstacle.on_source(seen, f"ALTER TABLE {name} ENCRYPTION = 'N'", cure=cure)
+            return cured_on_source(seen, f"ALTER TABLE {name} ENCRYPTION = 'N'", cure=cure)
         if item.error_number in _UNKNOWN_TABLE and item.kind == "view" and name:
             cure = "move the objects that it uses too, or if nobody needs the view, run on the source"
-            return Obstacle.on_source(seen, f"DROP VIEW {name}", cure=cure)
+            return cured_on_source(seen, f"DROP VIEW {name}", cure=cure)
         if item.error_number == _SYNTAX_ERROR and name and (words := self._new_reserved_words(scratch, theirs, name)):
-            return Obstacle.of(seen, f"create it again on the source, with backticks around {join_names(words)}")
-        return Obstacle.of(seen, "change its definition on the source, or leave its schema out with exclude")
+            return Blocker.of(seen, f"create it again on the source, with backticks around {join_names(words)}")
+        return Blocker.of(seen, "change its definition on the source, or leave its schema out with exclude")
 
     def _new_reserved_words(self, scratch: Connection, theirs: Inventory, name: ObjectName) -> list[str]:
         tokens = (token for statement in theirs.definitions[name] for token in tokenize(statement.sql))
@@ -127,8 +128,8 @@ def _is_reserved(connection: Connection, word: str) -> bool:
     return True
 
 
-def labels_obstacle(error: LabelsNotShown) -> Obstacle:
-    return Obstacle.of(error.problem, "rename the value on the source, or leave its schema out with exclude")
+def labels_obstacle(error: LabelsNotShown) -> Blocker:
+    return Blocker.of(error.problem, "rename the value on the source, or leave its schema out with exclude")
 
 
 def _object_of(item: MissingObject, inventory: Inventory) -> ObjectName | None:

@@ -11,14 +11,13 @@ from steps.cluster.model.move_record import Move
 from steps.cluster.operations.restarts.restart_plan import too_few_servers
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import Advice, Risk
-from steps.core.blocker import split_blockers
+from steps.core.blocker import Refusal, split_blockers
 from steps.core.submission import submit
 from steps.core.text import join_names
 from steps.migration.accounts import Accounts
 from steps.migration.behavior import Behavior
 from steps.migration.fence import choose_fence
 from steps.migration.logins import login_blockers
-from steps.migration.obstacle import Obstacle
 from steps.migration.other_writers import exempt_obstacles, find_other_writers
 from steps.migration.source import Schemas
 from steps.runbooks.migrate_in.runbook import RUNBOOK
@@ -42,7 +41,7 @@ class Review:
     accounts: Accounts
     is_new: bool
     follows: bool
-    refusals: list[str] = field(default_factory=list)
+    refusals: list[Refusal] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     advice: list[Advice] = field(default_factory=list)
     later_cures: list[Advice] = field(default_factory=list)
@@ -75,7 +74,7 @@ class Review:
         later += behavior.settings(is_copied=not self.is_new)
         if self.is_new:
             unaccepted, warnings = split_blockers(urgent, accepted)
-            self.refusals += map(Obstacle.from_blocker, unaccepted)
+            self.refusals += unaccepted
             self.warnings += warnings
         else:
             later += urgent

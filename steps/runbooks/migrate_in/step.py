@@ -38,13 +38,14 @@ from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
 from steps.core.text import counted, format_bytes, join_names, wrapped
 from steps.migration.accounts import Accounts, choose_accounts, copy_accounts
+from steps.migration.blockers import FUNCTIONS, TIME_ZONE
 from steps.migration.channel import exclusive, open_channel
 from steps.migration.cluster_source import administrator_of, create_account, drop_account, login_of
 from steps.migration.ending import clear_members, open_cluster
 from steps.migration.logins import HOST_MAP, parse_host_map
-from steps.migration.obstacle import FUNCTIONS, TIME_ZONE, cures
 from steps.migration.source import Schemas, SourceServer
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.migrate_in.copy import copy_schemas, dump_of, end_attempt
 from steps.runbooks.migrate_in.preflight import UNSUPPORTED, Preflight
 from steps.runbooks.migrate_in.rehearsal import NOT_REHEARSED, Rehearsal, Rehearsed
@@ -154,7 +155,7 @@ class MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
             events = [f"{event.schema}.{event.name}" for event in read_events(target) if event.status != "ENABLED"]
         if bool(status.receiver) != (self.verdict == "following"):
             raise StepError(f"{self.cluster} {status}, which was not planned.")
-        topology = self._live_group.topology()
+        topology = self.group.topology()
         wait_until_applied(topology, self.credentials, str(gtids))
         if events:
             self.result += f"\nDisabled events: {join_names(events)}."
@@ -237,7 +238,7 @@ class Follow(MoveChange):
         plan = replace(plan, actions=[*access, *plan.actions, "copy the accounts", ending], scope=scope)
         if "SELECT" in check.privileges:
             plan = self._reviewed(plan, found, check, target)
-        return replace(plan, advice=[*plan.advice, *cures(plan.refusals)])
+        return plan
 
     def _reviewed(self, plan: Plan[_Found], found: _Found, check: Preflight, target: Connection) -> Plan[_Found]:
         accounts = choose_accounts(check.source, target, found.move)
@@ -393,7 +394,7 @@ class Follow(MoveChange):
         self.result = "\n".join([self.result, *accounts.describe()])
 
     def _follow(self, move: Move, source: SourceServer) -> None:
-        clear_members(self.kube, move, self._live_group.topology())
+        clear_members(self.kube, move, self.group.topology())
         with open_channel(self.primary, move) as channel:
             while True:
                 if not channel.status().is_running:

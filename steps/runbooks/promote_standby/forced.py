@@ -27,7 +27,7 @@ from steps.core.errors import Refused, StepError, Temporary
 from steps.core.submission import submit
 from steps.core.text import format_duration, join_names, sentence, wrapped
 from steps.core.timestamps import format_time
-from steps.orchestration.frame.change import Plan
+from steps.orchestration.frame.plan import Plan
 from steps.orchestration.standby.preflight import with_claim
 from steps.orchestration.standby.replay import Replay
 from steps.orchestration.standby.source import Goal, Source, open_source
@@ -49,12 +49,11 @@ class ForcedPromotion(Promotion):
     def plan_replay(self, primary: Primary, role: Role) -> Plan[Found]:
         plan = self._plan_loss(primary, role)
         if role.delay_seconds and not self._target:
-            plan.refusals.append(
-                "a delayed standby needs a target: set until or before-gtid, or until=latest for everything"
-            )
+            reason = "a delayed standby needs a target: set until or before-gtid, or until=latest for everything"
+            plan = plan.with_refusals([reason])
         if not self.options.clients_stopped:
             reason = "a bucket cannot fence the source, and silence does not prove that it is down"
-            plan.refusals.append(f"{reason}: stop its clients, then set clients-stopped=true")
+            plan = plan.with_refusals([f"{reason}: stop its clients, then set clients-stopped=true"])
         may_continue = self.dry_run and not self.lock_refusals()
         if plan.found and (plan.refusals or may_continue):
             plan.advice = self._next_runs(plan, role)
@@ -181,7 +180,7 @@ class ForcedPromotion(Promotion):
         ]
         if following is None:
             advice.append(self._repetition("This applies everything, including any mistake.", until="latest"))
-        return _BadTarget(str(error).removeprefix(error.UNCHANGED).rstrip("."), advice=advice or [self._restoring()])
+        return _BadTarget(error.without_opening.rstrip("."), advice=advice or [self._restoring()])
 
     def _restoring(self) -> Advice:
         role = role_of(self.resource)

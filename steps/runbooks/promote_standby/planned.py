@@ -21,7 +21,7 @@ from steps.core.log import log
 from steps.core.polling import now, poll_until
 from steps.core.submission import submit
 from steps.core.text import sentence
-from steps.orchestration.frame.change import Plan
+from steps.orchestration.frame.plan import Plan
 from steps.orchestration.standby.changes import changed_data
 from steps.orchestration.standby.records import Kind, Record, original, read_records
 from steps.orchestration.standby.replay import Replay
@@ -62,7 +62,7 @@ class PlannedPromotion(Promotion):
             advice = [*replacement_advice(self.resource), self._forcing()]
             return Plan(refusals=[f"the standby cannot reach its source's last transaction: {reason}"], advice=advice)
         blockers = [self._skip_blocker(role)] if role.skipped else []
-        if self.dry_run and not self.lock_refusals() and not self._is_blocked(blockers):
+        if self.dry_run and not self.lock_refusals() and not self.is_blocked(blockers):
             offer(resubmit(RUNBOOK.name, self.options, "The run waits for the demotion, so start it first."))
         delayed = (
             "The delayed transactions are applied while no site takes writes. Run create-standby with delay=0 first."
@@ -72,7 +72,7 @@ class PlannedPromotion(Promotion):
             "apply its remaining transactions, and take over its enabled events",
         ]
         warnings = [delayed] if role.delay_seconds else []
-        return Plan(found=Found(role), actions=actions, blockers=blockers, warnings=warnings)
+        return Plan(found=Found(role), actions=actions, refusals=blockers, warnings=warnings)
 
     def _skip_blocker(self, role: Role) -> Blocker:
         loss = f"the standby lacks {role.describe_skipped()}"

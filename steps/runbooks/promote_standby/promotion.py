@@ -30,7 +30,8 @@ from steps.core.polling import now, poll
 from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
 from steps.core.text import counted, sentence
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.orchestration.schedules.start import BACKUP, create_run, new_workflow
 from steps.orchestration.standby.local_writes import LocalWrites
 from steps.orchestration.standby.opening import (
@@ -99,11 +100,11 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
     def _plan_standby(self, role: Role) -> Plan[Found]:
         with open_primary(self.kube, self.cluster) as primary, closing(self._local_writes(primary, role)) as local:
             blockers = self._divergence_blockers(local.describe())
-            if self._is_blocked(blockers):
-                return Plan(blockers=blockers)
+            if self.is_blocked(blockers):
+                return Plan(refusals=blockers)
             plan = self.plan_replay(primary, role)
             warnings = [*plan.warnings, *_backup_lock_warnings(primary)]
-            return replace(plan, blockers=[*blockers, *plan.blockers], warnings=warnings)
+            return replace(plan, refusals=[*blockers, *plan.refusals], warnings=warnings)
 
     def _local_writes(self, primary: Primary, role: Role) -> LocalWrites:
         return LocalWrites(primary, GtidSet.parse(role.base) | GtidSet.parse(status_of(self.resource).checked))
@@ -153,7 +154,7 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
     def _record_use(self, primary: Primary, role: Role, local: LocalWrites) -> None:
         gtids = (GtidSet.parse(role.base) - GtidSet.parse(role.skipped)) | primary.confirmed_gtids()
         writes = local.describe()
-        unaccepted, _ = self._split_blockers(self._divergence_blockers(writes))
+        unaccepted, _ = self.apply_accept(self._divergence_blockers(writes))
         if unaccepted:
             raise StepError(sentence(unaccepted[0].text))
         if NO_ARCHIVE in self.options.accepted:

@@ -26,7 +26,8 @@ from steps.core.parameters.spelling import duration_seconds
 from steps.core.submission import submit
 from steps.core.text import counted, format_bytes, wrapped
 from steps.core.threads import map_in_threads
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.purge_binlogs.purge import MIN_FREE_BYTES, Purge
 from steps.runbooks.purge_binlogs.runbook import RUNBOOK
 
@@ -102,7 +103,7 @@ class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs, _Found]):
 
     def refusal(self, plan: Plan[_Found], outputs: object) -> StepError:
         """Return the error, whose output `plan` has the reason even if the run is not dry."""
-        return Refused.because(plan.refusals, self.outputs(self.describe_refusal(plan), plan.found))
+        return Refused.because(plan.reasons, self.outputs(self.describe_refusal(plan), plan.found))
 
     def apply(self, found: _Found) -> None:
         self.purges = {

@@ -23,7 +23,8 @@ from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.log import log
 from steps.core.parameters import Text
-from steps.orchestration.frame.change import Change, Decision, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Decision, Plan
 from steps.runbooks.rebuild_member import plan as rules
 from steps.runbooks.rebuild_member import result, survey, volume
 from steps.runbooks.rebuild_member.clone import Clone
@@ -181,7 +182,7 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
         if not found.facts.claim_deleted:
             return super().refusal(replace(plan, advice=advice), outputs)
         unfinished = volume.unfinished_message(self.cluster, found.pod)
-        return Refused(f"Refused to delete the pod: {'; '.join(plan.refusals)}. {unfinished}", outputs, advice)
+        return Refused(f"Refused to delete the pod: {'; '.join(plan.reasons)}. {unfinished}", outputs, advice)
 
     def apply(self, found: _Found) -> None:
         if found.is_deleted:

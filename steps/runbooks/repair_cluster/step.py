@@ -35,7 +35,8 @@ from steps.orchestration.diagnosis.deleted import recreated_cluster
 from steps.orchestration.diagnosis.follow_up import remaining_advice
 from steps.orchestration.diagnosis.group import repair_advice
 from steps.orchestration.diagnosis.resources import Resources, read_resources
-from steps.orchestration.frame.change import Change, Decision, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Decision, Plan
 from steps.runbooks.repair_cluster import locks
 from steps.runbooks.repair_cluster.archive import read_archived
 from steps.runbooks.repair_cluster.automatic import restricted
@@ -208,7 +209,7 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
 
     def describe_refusal(self, plan: Plan[_Found]) -> str:
         assert plan.found is not None
-        text = self._describe(plan.found, plan.refusals)
+        text = self._describe(plan.found, plan.reasons)
         return f"{DRY_RUN}\n{text}" if self.dry_run else text
 
     def _describe(self, found: _Found, refusals: Sequence[str]) -> str:
@@ -220,7 +221,7 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
     def _planned_events(self, repairs: RepairPlan) -> str:
         if repairs.is_running:
             with suppress(StepError):
-                topology = self._live_group.topology()
+                topology = self.group.topology()
                 stopped = read_group_events(topology, self.credentials, recorded_events(self.resource)).stopped
                 return f"Enable these scheduled events: {join_names(list(map(str, stopped)))}." if stopped else ""
         return "If the primary changes, the scheduled events that ran before are enabled on it."

@@ -13,7 +13,7 @@ from steps.cluster.model.resource import Cluster
 from steps.cluster.state.topology import read_topology
 from steps.core.advice import Advice
 from steps.core.errors import Refused, StepError
-from steps.core.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
+from steps.core.text import DRY_RUN, numbered, wrapped
 from steps.runbooks.resize_storage import stateful_set
 from steps.runbooks.resize_storage.claims import Claim, read_claims, request_size
 from steps.runbooks.resize_storage.sizes import bytes_of, explained
@@ -68,10 +68,10 @@ class ResizePlan:
         return scope
 
     def describe(self) -> str:
-        """Format the result of a dry run for a terminal."""
-        if self.refusals:
-            return "\n".join([DRY_RUN_REFUSED, *numbered(self.refusals)])
-        lines = wrapped(f"{DRY_RUN} To resize {self.cluster.name} to {explained(self.size)}, this would:", indent=0)
+        """Format the plan for a terminal. The first line leaves room for the heading of a dry run."""
+        sentence = f"To resize {self.cluster.name} to {explained(self.size)}, this would:"
+        first, *others = wrapped(sentence, " " * (len(DRY_RUN) + 1), indent=0)
+        lines = [first.lstrip(), *others]
         return "\n".join([*lines, *numbered(self.actions() or ["do nothing"]), *self.remaining_work()])
 
     def remaining_work(self) -> list[str]:

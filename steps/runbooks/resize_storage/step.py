@@ -26,8 +26,9 @@ from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Incomplete, Refused, StepError, Temporary, TimedOut
 from steps.core.log import log
 from steps.core.polling import poll
-from steps.core.text import DRY_RUN, wrapped
-from steps.orchestration.frame.change import Change, Plan
+from steps.core.text import wrapped
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.resize_storage import stateful_set
 from steps.runbooks.resize_storage.claims import read_claims, request_size, resize_warnings
 from steps.runbooks.resize_storage.growth import Growth
@@ -109,7 +110,7 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found]):
             found=found,
             refusals=resize.refusals,
             scope=resize.scope(),
-            text=resize.describe().removeprefix(f"{DRY_RUN} "),
+            text=resize.describe(),
             state={"storage": size, SUSPENDED: suspended and suspended.stored()},
             seconds=600 + self.options.timeout_seconds + RESTART_SECONDS * self.resource.server_count,
             # Only the driver knows whether a file system needs a restart to grow.

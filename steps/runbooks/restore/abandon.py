@@ -22,7 +22,7 @@ from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, SCHEMA, read_restores
 from steps.core.errors import Refused
 from steps.core.log import log
-from steps.orchestration.frame.change import Plan
+from steps.orchestration.frame.plan import Plan
 
 
 def abandon_restores(kube: Kube, cluster: str, target: Target, backup: str, *, dry_run: bool) -> str:  # noqa: C901

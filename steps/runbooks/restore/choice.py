@@ -24,7 +24,7 @@ from steps.core.advice import Risk, offer
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.core.step_result import RUNBOOK
 from steps.core.submission import submit, without_defaults
-from steps.orchestration.frame.change import Plan
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.restore import request
 from steps.runbooks.restore.lineage import describe_unreplayed, find_entry, find_lineage
 from steps.runbooks.restore.options import BackupSelection, NewClusterOptions
@@ -132,8 +132,8 @@ class BackupChoice(Generic[Options]):
         reason = "This restores only the newest backup. The data lacks all later writes."
         values = {**parameters, "cluster": self.cluster, "until": NO_REPLAY}
         offer(*error.advice, submit("restore", reason, Risk.DATA_LOSS, **values))
-        cause = str(error).removeprefix(Refused.UNCHANGED)
-        return Refused(f"{Refused.UNCHANGED}{seen}. Repair it, or set `until` to a time or to backup. Cause: {cause}")
+        cause = error.without_opening.rstrip(".")
+        return Refused.because([f"{seen}. Repair it, or set `until` to a time or to backup. Cause: {cause}"])
 
     @cached_property
     def found(self) -> request.RestoreRequest:

@@ -31,7 +31,7 @@ from steps.core.advice import Risk
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.text import counted, join_names
-from steps.orchestration.frame.change import Plan
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.restore.choice import BackupChoice
 from steps.runbooks.restore.space import check_space
 

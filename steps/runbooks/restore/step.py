@@ -54,7 +54,7 @@ from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Tem
 from steps.core.log import log
 from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
-from steps.orchestration.frame.change import Plan
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.restore import request
 from steps.runbooks.restore.abandon import abandon_restores, plan_abandon
 from steps.runbooks.restore.choice import BackupChoice, require_approved

@@ -22,8 +22,8 @@ from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.timestamps import format_time
 from steps.drills import options as drill_options
-from steps.orchestration.frame.change import Plan
 from steps.orchestration.frame.measured import MeasuredChange
+from steps.orchestration.frame.plan import Plan
 from steps.orchestration.measured import measured_output
 from steps.runbooks.rolling_restart.runbook import RUNBOOK
 
@@ -147,7 +147,7 @@ class RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs
             )
         except StepError as error:
             if not isinstance(error, Temporary):
-                error.args = (f"{error} To resume afterwards, run {RUNBOOK.name} again with since={found.began}.",)
+                error.add_sequels(f"To resume afterwards, run {RUNBOOK.name} again with since={found.began}.")
             raise
         if self.interrupted:
             # A server that the interrupted attempt had only just stopped was still in this attempt's plan.

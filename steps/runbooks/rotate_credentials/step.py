@@ -30,7 +30,8 @@ from steps.core.polling import now, poll
 from steps.core.submission import submit
 from steps.core.text import numbered, wrapped
 from steps.orchestration.diagnosis.follow_up import remaining_advice
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.rotate_credentials import plan as rules
 from steps.runbooks.rotate_credentials.plan import NEITHER, SECRET, SERVER, Action, Rotation
 from steps.runbooks.rotate_credentials.routers import restart_routers, router_problem
@@ -162,7 +163,7 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
 
     def refusal(self, plan: Plan[_Found], outputs: object) -> StepError:
         """Put the reasons into the summary even if the run is not dry."""
-        return Refused.because(plan.refusals, self.outputs(self.describe_refusal(plan), plan.found), plan.advice)
+        return Refused.because(plan.reasons, self.outputs(self.describe_refusal(plan), plan.found), plan.advice)
 
     def apply(self, found: _Found) -> None:
         self.lines += [line for warning in found.warnings for line in wrapped(warning)]

@@ -10,7 +10,6 @@ from steps.cluster.operations.creation.old_volumes import MOST_SERVERS
 from steps.cluster.operations.election import choose_primary
 from steps.cluster.operations.restarts.soundness import switch_refusals
 from steps.cluster.state.topology import Topology
-from steps.core.text import DRY_RUN
 
 
 @dataclass(frozen=True)
@@ -79,16 +78,15 @@ class CurrentSize:
     unsound: Mapping[str, str] = field(default_factory=dict)
 
 
-def describe(scale_plan: ScalingPlan, *, dry_run: bool) -> str:
-    """Describe the actions of a plan. For a dry run, also include its refusals and warnings."""
-    actions = "; ".join(str(action) for action in scale_plan.actions)
-    if not dry_run:
-        return actions
-    parts = [f"it would be refused: {refusal}" for refusal in scale_plan.refusals]
-    if not scale_plan.refusals:
-        parts.append(f"planned actions: {actions}" if actions else "there is nothing to do")
-    text = "; ".join(parts + [f"warning: {warning}" for warning in scale_plan.warnings])
-    return f"{DRY_RUN} {text[0].upper()}{text[1:]}"
+def describe_actions(scale_plan: ScalingPlan) -> str:
+    return "; ".join(map(str, scale_plan.actions))
+
+
+def describe(scale_plan: ScalingPlan) -> str:
+    """Describe the actions and the warnings of a plan that is not refused."""
+    actions = describe_actions(scale_plan)
+    planned = f"Planned actions: {actions}" if actions else "There is nothing to do"
+    return "; ".join([planned, *(f"warning: {warning}" for warning in scale_plan.warnings)])
 
 
 def plan(  # noqa: C901

@@ -40,10 +40,10 @@ from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import now
-from steps.core.text import DRY_RUN
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.scale_cluster import removal
-from steps.runbooks.scale_cluster.plan import Action, CurrentSize, ScalingPlan, describe, plan
+from steps.runbooks.scale_cluster.plan import Action, CurrentSize, ScalingPlan, describe, describe_actions, plan
 from steps.runbooks.scale_cluster.runbook import RUNBOOK
 
 NAME = RUNBOOK.name
@@ -157,7 +157,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
             warnings=scaling.warnings,
             # The new primary depends on the applier queues, so an approval does not fix it.
             scope=["switch the primary" if action.kind == "move-primary" else str(action) for action in actions],
-            text=describe(scaling, dry_run=True).removeprefix(f"{DRY_RUN} "),
+            text=describe(scaling),
             seconds=600 + self.seconds * len(actions),
             switches=any(action.kind == "move-primary" for action in actions),
             risk=Risk.DOWNTIME if removes_servers or removes_routers else Risk.NONE,
@@ -176,7 +176,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
                     continue
                 with self._advising(action):
                     apply_action(self.kube, self.cluster, self.credentials, action, self.seconds, self.stall_seconds)
-                with self._history_store.updating() as history:
+                with self.history_store.updating() as history:
                     history.actions.append(str(action))
         except BaseException:
             if not self.can_resume and not pending_action(self.kube, self.cluster):
@@ -189,14 +189,14 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     def outputs(self, summary: str, found: _Found | None) -> ScaleClusterOutputs:
         assert found is not None
         before = self.snapshot
-        after = before if summary else self._live_group.snapshot()
+        after = before if summary else self.group.snapshot()
         return ScaleClusterOutputs(
             servers_before=before.cluster.server_count,
             servers_after=after.cluster.server_count,
             routers_before=before.cluster.router_count,
             routers_after=after.cluster.router_count,
             primary=after.topology.primary_pod,
-            plan=summary or describe(found.scaling, dry_run=False),
+            plan=summary or describe_actions(found.scaling),
             git_change=found.git_change,
         )
 
@@ -256,7 +256,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
         return unready_refusals(unready) if len(unready) == len(successors) else []
 
     def _move_primary(self, pod: str) -> None:
-        current = self._current_size(self._live_group.snapshot(), self.options.servers)
+        current = self._current_size(self.group.snapshot(), self.options.servers)
         others = ranked_pods(self._successors(current), current.weights, current.queued)
         rules = self.switch_rules()
         seconds = min(rules.wait_seconds, self.seconds)

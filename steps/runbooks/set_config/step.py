@@ -30,7 +30,8 @@ from steps.core.errors import BadParameters, Incomplete, StepError, Temporary
 from steps.core.log import log
 from steps.core.termination import abort_if_stopped
 from steps.core.text import DRY_RUN, counted, wrapped
-from steps.orchestration.frame import change as frame
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.set_config.apply import (
     SettingRejected,
     connection_refused,
@@ -89,7 +90,7 @@ class _Found:
     is_refused: bool = False
 
 
-class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
+class SetConfig(Change[SetConfigOptions, SetConfigOutputs, _Found]):
     """A change of settings. It has no test clients, so it is not a `MeasuredChange`."""
 
     declaration = RUNBOOK
@@ -105,10 +106,10 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
     def switch_rules(self) -> SwitchRules:
         return SwitchRules.of(self.options)
 
-    def plan(self) -> frame.Plan[_Found]:
+    def plan(self) -> Plan[_Found]:
         requested = self.requested
         if self.interrupted:
-            return frame.Plan(found=_Found(saved=SavedConfig.of(self.interrupted.previous_state)))
+            return Plan(found=_Found(saved=SavedConfig.of(self.interrupted.previous_state)))
         reasons = reasons_not_to_restart(self.snapshot, allow_outage=True)
         if reasons and requested and (saved := plan_withdrawal(self.kube, self.snapshot, self.credentials, requested)):
             names = ", ".join(each.name for each in requested)
@@ -117,7 +118,7 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
                 "replace the pods whose servers crash",
                 "reset the variables if all members are ONLINE then",
             ]
-            return frame.Plan(
+            return Plan(
                 found=_Found(saved=saved), actions=actions, state=saved.values(), waits_for_move=False, risk=Risk.NONE
             )
         try:
@@ -126,16 +127,16 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
             if not refusals(self.snapshot, self.workflow):
                 raise
             # Report the state of the cluster instead of the planning error that it has caused.
-            return frame.Plan(refusals=reasons + forbidden(requested or []), waits_for_move=False)
+            return Plan(refusals=reasons + forbidden(requested or []), waits_for_move=False)
         plan = survey.plan
         reasons += survey.refusals
         reasons = reasons or self._refusals_of(plan)
         if reasons or self.lock_refusals():
             found = _Found(survey=survey, is_refused=True)
-            return frame.Plan(found=found, refusals=reasons, waits_for_move=bool(plan.restarts))
+            return Plan(found=found, refusals=reasons, waits_for_move=bool(plan.restarts))
         saved = _current_config(self.kube, self.cluster, self.credentials, plan)
         is_done = plan.is_done and not self.dry_run  # A dry run shows the current values in any case.
-        return frame.Plan(
+        return Plan(
             found=_Found(survey=survey, saved=saved),
             scope=plan.scope(),
             text=_describe(survey, [], self.cluster),
@@ -221,7 +222,7 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
     def outputs(self, summary: str, found: _Found | None) -> SetConfigOutputs:
         found = found or _Found()
         survey = found.survey or self._resumed_survey
-        restarted = ",".join(dict.fromkeys([*self._earlier_history.restarted, *self.restarted]))
+        restarted = ",".join(dict.fromkeys([*self.earlier.history.restarted, *self.restarted]))
         names = survey.plan.changed_names if survey else []
         has_failed = not (summary or self.verified)
         if found.saved is None or has_failed:
@@ -240,14 +241,14 @@ class SetConfig(frame.Change[SetConfigOptions, SetConfigOutputs, _Found]):
             git_change=gitops.announce(self.resource, {"mycnf": new} if new != old else {}),
         )
 
-    def refusal(self, plan: frame.Plan[_Found], outputs: object) -> StepError:
-        if plan.found and plan.found.survey and plan.refusals == plan.found.survey.refusals:
-            return BadParameters(f"Nothing was changed: {'; '.join(plan.refusals)}.", outputs)
+    def refusal(self, plan: Plan[_Found], outputs: object) -> StepError:
+        if plan.found and plan.found.survey and plan.reasons == plan.found.survey.refusals:
+            return BadParameters(f"Nothing was changed: {'; '.join(plan.reasons)}.", outputs)
         return super().refusal(plan, outputs)
 
-    def describe_refusal(self, plan: frame.Plan[_Found]) -> str:
+    def describe_refusal(self, plan: Plan[_Found]) -> str:
         if plan.found and plan.found.survey:
-            return describe_dry_run(plan.found.survey, plan.refusals, self.cluster)
+            return describe_dry_run(plan.found.survey, plan.reasons, self.cluster)
         return super().describe_refusal(plan)
 
     def _inspect(self, files: cluster_config.StoredConfig) -> ConfigSurvey:

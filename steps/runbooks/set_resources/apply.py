@@ -36,21 +36,27 @@ from steps.runbooks.set_resources.rescue import of_other_version, starved_pods
 from steps.runbooks.set_resources.survey import read_servers
 
 
-def pod_failure(pod: Object, since: datetime, pending_seconds: float, now: datetime) -> str:
-    """Return why a pod cannot run with its resources, or "". A kill before `since` is ignored."""
+class OutOfMemory(StepError):
+    """A server was killed with its new memory limit."""
+
+
+def pod_failure(pod: Object, since: datetime, pending_seconds: float, now: datetime) -> StepError | None:
+    """Return why a pod cannot run with its resources, if it cannot. A kill before `since` is ignored."""
     for container in lookup(pod, "status", "containerStatuses") or []:
         for state in ("state", "lastState"):
             ended = lookup(container, state, "terminated") or {}
             is_killed = container["name"] == SERVER_CONTAINER and ended.get("reason") == "OOMKilled"
             if is_killed and datetime.fromisoformat(ended["finishedAt"]) >= since:
-                return f"{name_of(pod)} was killed for lack of memory (OOMKilled). Set more memory or a smaller pool."
+                return OutOfMemory(
+                    f"{name_of(pod)} was killed for lack of memory (OOMKilled). Set more memory or a smaller pool."
+                )
     age = (now - Meta(pod).created_at).total_seconds()
     if not pod["spec"].get("nodeName") and age > pending_seconds:
-        return (
+        return StepError(
             f"{name_of(pod)} stayed Pending for {pending_seconds:.0f} s and {why_not_ready(pod).rstrip('.')}. Request "
             "less, or add a larger node."
         )
-    return ""
+    return None
 
 
 @dataclass
@@ -145,7 +151,7 @@ class Rollout:
         for pod in self.kube.servers(self.cluster):
             is_changed = not differences(server_resources(pod["spec"]), self.change.resources or {})
             if is_changed and (failure := pod_failure(pod, since, self.pending_seconds, datetime.now(UTC))):
-                raise StepError(failure)
+                raise failure
         return self.stop_reason()
 
     def _check(self) -> None:

@@ -35,10 +35,10 @@ from steps.core.errors import BadParameters, Incomplete, StepError, Temporary
 from steps.core.log import log
 from steps.core.submission import submit
 from steps.core.text import numbered, wrapped
-from steps.orchestration.frame.change import Plan
 from steps.orchestration.frame.measured import MeasuredChange
+from steps.orchestration.frame.plan import Plan
 from steps.orchestration.measured import MeasuredRun, measured_output
-from steps.runbooks.set_resources.apply import Rollout
+from steps.runbooks.set_resources.apply import OutOfMemory, Rollout
 from steps.runbooks.set_resources.plan import ResourceChange
 from steps.runbooks.set_resources.rescue import keeping_memory, plan_rescue
 from steps.runbooks.set_resources.rollback import roll_back
@@ -200,7 +200,7 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fou
         except StepError as error:
             if reason := self.stop_reason():
                 raise Temporary(f"Stopped: {reason}. A retry resumes, or the exit handler rolls back.") from error
-            if found.change.is_rescue and "(OOMKilled)" in str(error):
+            if found.change.is_rescue and isinstance(error, OutOfMemory):
                 memory = format_amount("memory", 2 * amount(self.options.memory))
                 error.advice.append(
                     resubmit(NAME, self.options, "A server was killed with the new limit too.", memory=memory)

@@ -37,7 +37,8 @@ from steps.core.errors import BadParameters, StepError
 from steps.core.parameters import OBJECT_NAME, Text
 from steps.core.parameters.spelling import duration_seconds
 from steps.core.text import numbered, wrapped
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.runbooks.set_topology.router_check import write_through
 from steps.runbooks.set_topology.runbook import RUNBOOK
 
@@ -169,18 +170,18 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
             refusals += divergence_refusals(
                 topology, self.credentials, target, primary or "", needed, accepted=accepted
             )
-        if topology.primary and not refusals and not self._is_blocked(blockers):
+        if topology.primary and not refusals and not self.is_blocked(blockers):
             refusals += unready_refusals(unready_members(topology.secondaries, topology.primary, self.credentials))
         losses = [f"accept {name}" for name in needed if name not in TRANSIENT_FINDINGS]
         scope = [f"switch to {target.value} mode", *losses]
         text = self._describe_switch(found)
-        return Plan(found=found, refusals=refusals, blockers=blockers, scope=scope, text=text, switches=True)
+        return Plan(found=found, refusals=[*refusals, *blockers], scope=scope, text=text, switches=True)
 
     def apply(self, found: _Found) -> None:
         options, seconds = self.options, self.options.timeout_seconds
         rules = replace(self.switch_rules(), wait_seconds=seconds, workflow=self.workflow)
         earlier = multi_primary.read(self.resource) or multi_primary.MultiPrimaryMode("", "", "")
-        with self._history_store.updating() as history:
+        with self.history_store.updating() as history:
             history.actions = [f"started the switch to {found.target.value} mode"]
         if found.target is Mode.SINGLE:
             to_single(self.kube, self.cluster, self.credentials, earlier, options.primary or "", seconds, rules)
@@ -202,7 +203,7 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         self.mode = found.target
 
     def verify(self, found: _Found) -> None:
-        topology = self._live_group.topology()
+        topology = self.group.topology()
         seconds = self.options.timeout_seconds
         writers = write_through(self.kube, self.cluster, topology, self.credentials, self.workflow, seconds)
         lines = [f"a write through {router} was accepted by {pod}" for router, pod in sorted(writers.items())]
@@ -224,7 +225,7 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         if summary:
             topology, mode = found.topology, found.group.mode
         else:
-            topology, mode = self._live_group.topology(), self.mode
+            topology, mode = self.group.topology(), self.mode
         online = topology.online_members
         expires = self.record.expires if self.record and self.mode else ""
         return SetTopologyOutputs(
@@ -253,19 +254,19 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
             return True
         record = multi_primary.read(resource) if resource else None
         is_own_record = record is not None and record.workflow == self.workflow
-        return is_own_record or bool(self._earlier_history.actions)
+        return is_own_record or bool(self.earlier.history.actions)
 
     def after_failure(self, failure: str) -> str:
-        """Roll back an incomplete switch to multi-primary mode, and return the failure together with the result."""
+        """Roll back an incomplete switch to multi-primary mode, and return the result."""
         if self.record is None or self.mode is Mode.MULTI:
-            return failure
+            return ""
         try:
             # Read the annotation again, because `to_multi` has added the previous auto-increment settings.
             stored = multi_primary.read(self.kube.cluster(self.cluster))
             to_single(self.kube, self.cluster, self.credentials, stored, "", self.options.timeout_seconds)
         except StepError as error:
-            return f"{failure} The rollback also failed ({error}). The exit handler or reap will retry it."
-        return f"{failure} The switch was rolled back, and {self.record.primary or 'one member'} is the only primary."
+            return f"The rollback also failed ({error}). The exit handler or reap will retry it."
+        return f"The switch was rolled back, and {self.record.primary or 'one member'} is the only primary."
 
 
 @step(RUNBOOK.name, "change")

@@ -127,20 +127,17 @@ def _requested_candidate(topology: Topology, candidates: Sequence[Candidate], to
         view = topology.views.get(to)
         state = next((member.state for member in view.members if member.id == view.own_id), "unknown") if view else ""
         status = f"it reports its state as {state}" if state else f"it does not respond: {topology.unreachable[to]}"
-        raise Refused(
-            f"Refused, nothing was changed: {to} is not in the group ({status}), and only an ONLINE member can be "
-            f"the primary. Group status: {topology.summary()}. Run check-cluster, or specify a different member."
-        )
+        seen = f"{to} is not in the group ({status}), and only an ONLINE member can be the primary"
+        cure = "Run check-cluster, or specify a different member"
+        raise Refused.because([f"{seen}. Group status: {topology.summary()}. {cure}"])
     if chosen is None:
         members = ", ".join(f"{member.name} ({member.state})" for member in topology.members)
         raise BadParameters(f"No member of {topology.cluster} runs in pod {to!r}. The members are: {members}.")
     if not chosen.member.is_online:
         online = ", ".join(candidate.pod for candidate in candidates if candidate.member.is_online)
-        raise Refused(
-            f"Refused, nothing was changed: {to} is {chosen.member.state}, and only an ONLINE member can be the "
-            f"primary. ONLINE secondaries: {online or 'none'}. Wait until it has joined, or specify a different "
-            "member."
-        )
+        seen = f"{to} is {chosen.member.state}, and only an ONLINE member can be the primary"
+        cure = "Wait until it has joined, or specify a different member"
+        raise Refused.because([f"{seen}. ONLINE secondaries: {online or 'none'}. {cure}"])
     return chosen
 
 
@@ -148,10 +145,8 @@ def _best_candidate(candidates: Sequence[Candidate]) -> Candidate:
     eligible = [candidate for candidate in candidates if candidate.member.is_online and not candidate.obstacles]
     if not eligible:
         descriptions = "; ".join(f"{candidate.pod} ({candidate.member.state}): {candidate}" for candidate in candidates)
-        raise Refused(
-            "Refused, nothing was changed: no member is eligible to become the primary. "
-            f"{descriptions or 'There is no other member'}. Repair a member, or choose an ONLINE member with to=POD."
-        )
+        seen = f"no member is eligible to become the primary. {descriptions or 'There is no other member'}"
+        raise Refused.because([f"{seen}. Repair a member, or choose an ONLINE member with to=POD"])
     eligible = [candidate for candidate in eligible if not candidate.is_last_resort] or eligible
     best = choose_primary(
         [candidate.member for candidate in eligible],

@@ -30,8 +30,8 @@ from steps.core.parameters import OBJECT_NAME, Text
 from steps.core.text import counted
 from steps.drills import options as drill_options
 from steps.drills.workload.measure import INTERVAL_SECONDS
-from steps.orchestration.frame.change import Plan
 from steps.orchestration.frame.measured import MeasuredChange
+from steps.orchestration.frame.plan import Plan
 from steps.orchestration.measured import SWITCH, measured_output
 from steps.runbooks.switch_primary.nodes import is_unneeded, node_problem
 from steps.runbooks.switch_primary.plan import Candidate, Choice, choose, group_refusals
@@ -210,7 +210,7 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _
         if self.writes:
             self.writes.reach(new.id, self.options.timeout_seconds)
         router_seconds = time.monotonic() - self.started
-        topology = self._live_group.topology()
+        topology = self.group.topology()
         if topology.primary is None or topology.primary.id != new.id:
             raise StepError(
                 f"{new.pod} became the primary of {self.cluster}, but a failover followed the switch: "
@@ -244,7 +244,7 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _
         new = self._promoted.pod if self._promoted else found.new_primary
         heading = f"{self.cluster}: primary {found.old_primary} -> {new}"
         results = [self.confirmation, *self.impact_lines()]
-        if self.impact is None and self._earlier_history.write_downtime is None:
+        if self.impact is None and self.earlier.history.write_downtime is None:
             results.append("nothing was measured")
         if new != found.new_primary:
             results.append(f"{found.new_primary} was planned, but it fell behind before the switch")

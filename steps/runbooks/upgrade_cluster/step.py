@@ -43,8 +43,8 @@ from steps.core.errors import Refused, StepError
 from steps.core.log import log
 from steps.core.parameters import Text
 from steps.core.termination import fail_on_sigterm
-from steps.orchestration.frame import change as frame
 from steps.orchestration.frame.measured import MeasuredChange
+from steps.orchestration.frame.plan import Plan
 from steps.orchestration.measured import measured_output
 from steps.runbooks.upgrade_cluster import rehearsal
 from steps.runbooks.upgrade_cluster.compatibility import ACCEPTABLE
@@ -240,15 +240,15 @@ class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs
     def switch_rules(self) -> SwitchRules:
         return SwitchRules.of(self.options, ACCEPTABLE)
 
-    def plan(self) -> frame.Plan[_Found]:
+    def plan(self) -> Plan[_Found]:
         request = _request(self.kube, self.options, make_backup=False)
         if self.interrupted:
             saved = self.interrupted.previous_state
-            return frame.Plan(found=_Found(target=request.version, state=saved), measures=FAILED not in saved)
+            return Plan(found=_Found(target=request.version, state=saved), measures=FAILED not in saved)
         plan, snapshot = _preflight(self.kube, self.resource, request, self.workflow)
         log("plan-made", cluster=self.cluster, plan=plan.steps(), back=plan.way_back())
         state = _lock_state(plan, snapshot)
-        return frame.Plan(
+        return Plan(
             found=_Found(target=request.version, state=state),
             measures=not (plan.refusals or plan.is_done),
             actions=plan.steps(),
@@ -299,7 +299,7 @@ class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs
         old, target = str(found.state.get("version")), str(found.target)
         versions = []
         with suppress(StepError):  # Still return the other outputs if the versions cannot be read.
-            topology = self._live_group.snapshot().topology
+            topology = self.group.snapshot().topology
             versions = sorted({str(version) for version in server_versions(topology, self.credentials).values()})
         lines = [f"{self.cluster}: {old} -> {', '.join(versions) or '?'}"]
         if not self.verified:
@@ -309,7 +309,7 @@ class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs
         return UpgradeClusterOutputs(
             old_version=old,
             version=",".join(versions),
-            upgraded=",".join([*self._earlier_history.restarted, *self.done_now]),
+            upgraded=",".join([*self.earlier.history.restarted, *self.done_now]),
             new_primary=self.current_primary(),
             summary=summary or self.summary_after(lines),
             git_change=git_change(self.resource, target) if needs_git_change else "",

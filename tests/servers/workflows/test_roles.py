@@ -39,6 +39,7 @@ ACCOUNTS_BY_MODULE = {
     "cluster/model/policy/auto_repair.py": [RUNBOOKS, "tiphys-repairs", "tiphys-resizes"],
     "orchestration/auto_repair/permission.py": [RUNBOOKS, "tiphys-repairs", "tiphys-resizes"],
     "orchestration/auto_repair/start.py": [RUNBOOKS, "tiphys-alerts"],
+    "migration/cluster_source.py": [VERIFICATIONS],
     "migration/ending.py": [RUNBOOKS, VERIFICATIONS, REAP],
     "migration/source.py": [RUNBOOKS, VERIFICATIONS, REAP],
     "cluster/model/move_record.py": [RUNBOOKS, VERIFICATIONS, REAP],
@@ -232,10 +233,16 @@ ACCOUNTS_BY_MODULE = {
 
 A runbook's module needs an entry only if it also runs under another account than the declared one.
 """
+ACCOUNTS_BY_PACKAGE = {Path(module.__file__).parent: module.RUNBOOK.account for module in runbook_modules()} | {
+    STEPS / "orchestration/incident_analysis": INCIDENTS,
+    STEPS / "orchestration/verification": VERIFICATIONS,
+    STEPS / "sql_import": VERIFICATIONS,
+    STEPS / "undo": VERIFICATIONS,
+}
 ACCOUNTS_BY_MODULE = {
-    str(file.relative_to(STEPS)): [module.RUNBOOK.account]
-    for module in runbook_modules()
-    for file in Path(module.__file__).parent.rglob("*.py")
+    str(file.relative_to(STEPS)): [account]
+    for package, account in ACCOUNTS_BY_PACKAGE.items()
+    for file in package.rglob("*.py")
 } | ACCOUNTS_BY_MODULE
 
 USED_BY_EVERY_CHANGE = [
@@ -250,7 +257,10 @@ for shared in USED_BY_EVERY_CHANGE:
 ACCOUNTS_BY_MODULE["cluster/locks/queue.py"] = [
     each.account for each in declarations().values() if {each.lock.run, each.lock.work} & {BACKUP.run, REPAIR.run}
 ]
-ACCOUNTS_BY_MODULE["orchestration/frame/change.py"] = [each.account for each in declarations().values() if each.changes]
+for part in ("attempts", "definition"):
+    ACCOUNTS_BY_MODULE[f"orchestration/frame/{part}.py"] = [
+        each.account for each in declarations().values() if each.changes
+    ]
 SWITCHING = [REAP, *(each.account for each in declarations().values() if each.moves_primary)]
 ACCOUNTS_BY_MODULE["cluster/operations/switching/pending.py"] = SWITCHING
 ACCOUNTS_BY_MODULE["cluster/locks/history.py"] = [

@@ -254,6 +254,6 @@ def explaining_startup(kube: Kube, name: str) -> Iterator[None]:
             cluster = kube.cluster(name)
             obstacles = read_obstacles(kube, cluster)
             # The waits have their own message for a crash loop.
-            error.args = (" ".join([str(error), *(str(each) for each in obstacles if each.kind != "crash")]),)
+            error.add_sequels(*(str(each) for each in obstacles if each.kind != "crash"))
             error.advice += correction_advice(kube, cluster, obstacles)
         raise

@@ -154,7 +154,7 @@ def inspect_node(kube: Kube, cluster: str, topology: Topology, options: DrainOpt
     nodes_by_pod = {name_of(pod): str(pod["spec"].get("nodeName") or "") for pod in kube.servers(cluster)}
     routers = kube.routers(cluster)
     if topology.primary is None:
-        raise Refused(f"Refused, nothing was changed: {cluster} has no primary ({topology.summary()}).")
+        raise Refused.because([f"{cluster} has no primary ({topology.summary()})"])
     if options.target == "router":
         router = _choose_router(cluster, routers, nodes_by_pod, topology.primary, options)
         member, node = topology.primary, str(router["spec"]["nodeName"])
@@ -272,10 +272,8 @@ def _choose_member(
             member for member in on_other_nodes if not options.node or nodes_by_pod.get(member.pod) == options.node
         ]
         if not candidates:
-            raise Refused(
-                "Refused, nothing was changed: no ONLINE secondary is on a node without the primary: "
-                + _describe_placement(nodes_by_pod)
-            )
+            placement = _describe_placement(nodes_by_pod).rstrip(".")
+            raise Refused.because([f"no ONLINE secondary is on a node without the primary: {placement}"])
         return candidates[0]
     if not options.node:
         raise BadParameters("target=node requires the node parameter. Set it to the name of the node to drain.")
@@ -293,7 +291,7 @@ def _choose_router(
     """Choose the Router to target. Avoid the primary's node, and prefer the node with the fewest servers."""
     ready = [pod for pod in routers if is_ready(pod) and pod["spec"].get("nodeName")]
     if not ready:
-        raise Refused(f"Refused, nothing was changed: no Router of {cluster} is ready.")
+        raise Refused.because([f"no Router of {cluster} is ready"])
 
     def rank(pod: Object) -> tuple[bool, bool, int, str]:
         node = pod["spec"]["nodeName"]

@@ -23,7 +23,8 @@ from steps.cluster.state.topology import read_topology
 from steps.core.declare import TargetOptions
 from steps.core.errors import StepError
 from steps.core.runbook import Declaration, Disruption, declarations
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from steps.orchestration.rollback.step import roll_back
 from tests.help import PROJECT
 from tests.help.backups.binlogs import sql

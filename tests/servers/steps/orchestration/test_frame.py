@@ -18,7 +18,8 @@ from steps.core.outputs import PLAN, UNCHANGED
 from steps.core.polling import use_clock
 from steps.core.runbook import BACKUP, REPAIR, Declaration
 from steps.core.step_result import RUNBOOK
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 from tests.help.backups.scratch import workflow
 from tests.help.cluster.step_pods import create_pod, pod_on, running_status
 from tests.help.local.apiserver import object_of

@@ -21,7 +21,7 @@ from steps.cluster.operations.repair.pods import FINALIZERS
 from steps.cluster.operations.restarts.down_members import wait_for_members
 from steps.core import advice
 from steps.core.errors import Incomplete, Refused, StepError, TimedOut
-from steps.orchestration.frame import change
+from steps.orchestration.frame import definition
 from steps.orchestration.rollback.step import roll_back
 from steps.runbooks.resize_storage import growth, step
 from steps.runbooks.resize_storage.sizes import plain_size
@@ -51,7 +51,7 @@ def kube(api):
         subprocess.Popen(command, stderr=subprocess.DEVNULL) as controllers,
     ):
         try:
-            patch.setattr(change, "stop_on_sigterm", lambda: lambda: "")
+            patch.setattr(definition, "stop_on_sigterm", lambda: lambda: "")
             patch.setattr(growth, "INTERVAL", 0.05)
             connected.create("configmaps", {"metadata": {"name": "tiphys-drills"}})
             yield connected

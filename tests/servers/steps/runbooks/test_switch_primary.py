@@ -180,7 +180,7 @@ def test_lock_release_is_retried_and_its_failure_fails_the_run(kube: Kube, monke
     monkeypatch.setattr(cluster_lock, "release", flaky_release)
     assert switch(new).new_primary == new and len(tries) == 2
     assert cluster_lock.read(kube.cluster("demo")) is None
-    monkeypatch.setattr("steps.orchestration.frame.change.RELEASE_SECONDS", 0.0)
+    monkeypatch.setattr("steps.orchestration.frame.runner.RELEASE_SECONDS", 0.0)
     back = another(kube)
     with pytest.raises(StepError, match="(?s)change is complete.*API server is unavailable.*exit handler") as raised:
         switch(back)

@@ -8,7 +8,8 @@ from steps.core.blocker import Blocker
 from steps.core.declare import TargetOptions
 from steps.core.errors import Refused
 from steps.core.runbook import Declaration
-from steps.orchestration.frame.change import Change, Plan
+from steps.orchestration.frame.change import Change
+from steps.orchestration.frame.plan import Plan
 
 LAG = Blocker.of("a member lags", "stop the import", name="lag")
 LOSS = Blocker.of("a row would be lost", "take a backup", name="loss")
@@ -27,7 +28,7 @@ def run(*blockers, **options):
         result = ""
 
         def plan(self):
-            return Plan(actions=["restart"], blockers=blockers)
+            return Plan(actions=["restart"], refusals=blockers)
 
         def apply(self, found):
             self.result = "restarted"

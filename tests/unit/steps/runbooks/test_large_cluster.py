@@ -51,7 +51,7 @@ def connected(change, cluster):
 def scale_up(cluster, monkeypatch, timeout):
     stub(monkeypatch, scale, "configure_server")
     monkeypatch.setattr(scale, "JoiningServers", lambda *_: Mock(assist=lambda _: ""))
-    monkeypatch.setattr(scale.ScaleCluster, "_history_store", MagicMock())
+    monkeypatch.setattr(scale.ScaleCluster, "history_store", MagicMock())
     change = connected(scale.ScaleCluster(scale.ScaleClusterOptions(**TARGET, timeout_seconds=timeout)), cluster)
     change.apply(SimpleNamespace(scaling=SimpleNamespace(actions=[Action("add-server", 3, POD)])))
 
@@ -219,7 +219,7 @@ def test_second_scale_up_accepts_that_the_operator_is_adding_its_server(monkeypa
     cluster = LargeCluster(clones=True)
     change = connected(scale.ScaleCluster(scale.ScaleClusterOptions(**TARGET)), cluster)
     change.snapshot = replace(cluster.snapshot(), pending=PendingWork(unfinished=(POD,)))
-    scaling = scale.Scaling((Action(kind, 3, POD), Action("add-server", 4, "demo-3")))
+    scaling = scale.ScalingPlan((Action(kind, 3, POD), Action("add-server", 4, "demo-3")))
     assert bool(change._refusals(Mock(), scaling)) == is_refused
 
 

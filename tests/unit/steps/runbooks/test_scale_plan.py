@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from steps.runbooks.scale_cluster.plan import CurrentSize, plan
+from steps.runbooks.scale_cluster.plan import CurrentSize, describe_actions, plan
 from steps.runbooks.scale_cluster.plan import describe as in_words
 from tests.help.cluster.topology import topology
 
@@ -133,14 +133,9 @@ def test_poor_fault_tolerance_gives_a_warning() -> None:
     assert "not all members are ONLINE" in plan(damaged, 5, None).warnings[0]
 
 
-def test_dry_run_lists_actions_warnings_and_refusals() -> None:
+def test_dry_run_lists_actions_and_warnings() -> None:
     two = plan(current(), 2, None)
-    assert in_words(two, dry_run=False) == "remove server demo-2 (2 left)"
-    dry_run_text = in_words(two, dry_run=True)
-    assert dry_run_text.startswith(
-        "Dry run, nothing was changed. Planned actions: remove server demo-2 (2 left); warning: 2 servers"
-    )
-    refused = in_words(plan(current(), None, 0), dry_run=True)
-    assert "It would be refused: removing the last Router" in refused and "Planned actions" not in refused
-    assert in_words(plan(current(), 3, 2), dry_run=True) == "Dry run, nothing was changed. There is nothing to do"
-    assert in_words(plan(current(), 3, 2), dry_run=False) == ""
+    assert describe_actions(two) == "remove server demo-2 (2 left)"
+    assert in_words(two).startswith("Planned actions: remove server demo-2 (2 left); warning: 2 servers")
+    assert in_words(plan(current(), 3, 2)) == "There is nothing to do"
+    assert describe_actions(plan(current(), 3, 2)) == ""

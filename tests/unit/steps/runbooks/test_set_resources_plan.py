@@ -156,8 +156,8 @@ def test_only_a_kill_during_the_run_is_a_failure() -> None:
         "status": {"containerStatuses": [{"name": "mysql", "state": {"running": {}}, "lastState": ended}]},
     }
     later = NOW + timedelta(hours=1)
-    assert "demo-1 was killed for lack of memory" in pod_failure(pod, NOW, 300, later)
-    assert pod_failure(pod, later, 300, later) == ""
+    assert "demo-1 was killed for lack of memory" in str(pod_failure(pod, NOW, 300, later))
+    assert pod_failure(pod, later, 300, later) is None
 
 
 def test_pod_that_fits_no_node_fails_after_the_timeout() -> None:
@@ -170,5 +170,5 @@ def test_pod_that_fits_no_node_fails_after_the_timeout() -> None:
 
     assert place(pod("4Gi"), nodes, [], {}).node == "node-1"
     assert place(pod("5Gi"), nodes, [], {}).message == "0/1 nodes are available: 1 Insufficient memory."
-    assert pod_failure(pod("5Gi"), NOW, 300, NOW + timedelta(seconds=299)) == ""
-    assert "stayed Pending for 300 s" in pod_failure(pod("5Gi"), NOW, 300, NOW + timedelta(seconds=301))
+    assert pod_failure(pod("5Gi"), NOW, 300, NOW + timedelta(seconds=299)) is None
+    assert "stayed Pending for 300 s" in str(pod_failure(pod("5Gi"), NOW, 300, NOW + timedelta(seconds=301)))

@@ -6,8 +6,8 @@ from contextlib import ExitStack
 import pytest
 
 from steps.core.errors import Refused
+from steps.migration.blockers import STAYING_SCHEMAS
 from steps.migration.ending import maintain
-from steps.migration.obstacle import STAYING_SCHEMAS
 from steps.runbooks.repair_cluster.step import repair_cluster
 from tests.help.mysql.login import login_as
 from tests.help.mysql.moving_shop import MOVER, heartbeat, imitate_rds, open_shop, repeating, restart, sql

@@ -1,0 +1,83 @@
+"""Records that a run has made its change, and finds out what its earlier attempts did."""
+
+from __future__ import annotations
+
+import os
+import time
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
+
+from steps.cluster.locks import cluster_lock, past_runs
+from steps.cluster.locks.hold import acquire_lock
+from steps.cluster.locks.record import ClusterLock
+from steps.cluster.operations.switching.pending import wait_for_group_action
+from steps.cluster.state.lost_quorum import make_way_for_repair
+from steps.core.errors import StepError
+from steps.core.log import log
+from steps.core.runbook import declarations
+from steps.core.step_result import RUNBOOK
+from steps.orchestration.frame.definition import ChangeDefinition
+from steps.orchestration.frame.earlier import EarlierAttempts
+
+_Change = ChangeDefinition[Any, Any, Any]
+
+
+def resume(change: _Change) -> None:
+    """Set `change.earlier`, and wait for a switch that an earlier attempt has left running."""
+    change.earlier = EarlierAttempts(_restore_record(change))
+    if change.has_own_lock:
+        # There is no cluster lock that would show an interruption, so the runbook decides if there was one.
+        change.earlier = replace(change.earlier, history=change.history_store.read())
+        if change.may_have_changed() and not change.dry_run:
+            wait_for_group_action(change.kube, change.cluster)
+    elif change.interrupted:
+        _resume_interrupted(change, change.interrupted)
+
+
+def _resume_interrupted(change: _Change, lock: ClusterLock) -> None:
+    began = f"An earlier attempt of this run began the change at {lock.since}."
+    change.earlier = EarlierAttempts(change.earlier.change or began)
+    if change.declaration.name != "repair-cluster":
+        make_way_for_repair(change.kube, change.cluster)
+    with change.history_store.updating() as history:
+        last_seen = history.updated or datetime.fromisoformat(lock.since).timestamp()
+        history.interruptions.append(max(0.0, time.time() - last_seen))
+    change.earlier = replace(change.earlier, history=history)
+    if change.switch_rules():
+        wait_for_group_action(change.kube, change.cluster, change.stop_reason)
+
+
+def _has_record(change: _Change) -> bool:
+    """Return whether the run uses `past_runs`. A custom workflow does not, because it may make a change twice."""
+    name = change.declaration.name
+    is_own_run = name in declarations() and os.environ.get(RUNBOOK) == name
+    return is_own_run and (change.declaration.cluster_lock or change.records_start) and not change.dry_run
+
+
+def _restore_record(change: _Change) -> str:
+    """Describe an attempt that made the change and holds no lock, but whose result never reached Argo.
+
+    A released lock is restored, so that the run resumes and does not switch or restart again. A runbook with a
+    rollback is not resumed, because it could revert the completed change. Its plan finds the requested state.
+    """
+    if not _has_record(change):
+        return ""
+    resource = change.kube.cluster(change.cluster)
+    if (record := past_runs.find(change.kube, resource, change.run_name)) is None:
+        return ""
+    if record.state and cluster_lock.read(resource) is None:
+        lock = ClusterLock(change.workflow, record.operation, record.at, record.state)
+        acquire_lock(change.kube, change.cluster, lock)
+    verb = "began" if change.records_start else "completed"
+    return f"An earlier attempt of this run {verb} the change at {record.at}."
+
+
+def store_record(change: _Change, state: dict[str, Any]) -> None:
+    if not _has_record(change):
+        return
+    record = past_runs.PastRun(workflow=change.run_name, operation=change.declaration.name, state=state)
+    try:
+        past_runs.add(change.kube, change.cluster, record)
+    except StepError as error:  # The record is needed only if this pod is lost, so the change goes on.
+        log("history-unavailable", cluster=change.cluster, why=str(error))
