@@ -14,6 +14,7 @@ from steps.backups.documents import InvalidDump, dumps, loads
 from steps.backups.dump_format import freshness
 from steps.backups.dump_format.layout import backup_prefix, chunks_by_base, is_whole
 from steps.backups.dump_format.source_settings import SourceSettings
+from steps.core.documents import lookup
 from steps.core.errors import Refused
 from steps.core.timestamps import require_time
 
@@ -199,6 +200,11 @@ class Manifest:
         if self.physical:
             return PHYSICAL_FORMAT
         return FORMAT if any(file.endswith(".libraries.sql") for file in self.files) else 1
+
+    @property
+    def mycnf(self) -> str:
+        """The option file in the stored spec of the InnoDBCluster."""
+        return str(lookup(self.cluster_spec, "spec", "mycnf") or "")
 
     def dump(self) -> bytes:
         """Serialize the manifest as ``tiphys.json``."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from steps.backups.dump_format.source_settings import SourceSettings, read_variables
+from steps.backups.dump_format.source_settings import MANAGED, SourceSettings, read_variables
 from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import on_members
 from steps.clients.mysql.connection import Connection, query, refuses_statement
@@ -33,6 +33,15 @@ def inherited_settings(source: SourceSettings, *, source_mycnf: str, own_mycnf: 
     # The restore enables partial_revokes itself. An unrecorded value can only come from the copied option file.
     handled = {"partial_revokes", *(name for name in own if source.persisted.get(name) is None)}
     return {name: value for name, value in source.persisted.items() if name not in overridden | handled}
+
+
+def differing_settings(connection: Connection, source: SourceSettings, source_mycnf: str) -> list[str]:
+    """Return the variables that the source had set, and that have another value on this server."""
+    actual = dict(query(connection, "SHOW GLOBAL VARIABLES"))
+    chosen = {**settings_of(source_mycnf), **source.persisted}
+    comparable = {name: value for name, value in chosen.items() if value is not None and name in actual}
+    different = [name for name, value in comparable.items() if not has_value(name, value, actual)]
+    return sorted(name for name in different if not MANAGED.fullmatch(name))
 
 
 def apply_settings(target: Target, settings: Settings) -> list[str]:

@@ -64,8 +64,8 @@ def with_differences(outputs: RestoreOutputs, differences: Sequence[str]) -> Res
     return replace(outputs, verdict="incomplete", missing_objects=missing)
 
 
-def summarize(outputs: RestoreOutputs, cluster: str, role: RestoreRole, unreplayed: str) -> str:
-    """Return the output `summary`. `unreplayed` says what the binlog archive has beyond the restored data."""
+def summarize(outputs: RestoreOutputs, cluster: str, role: RestoreRole, notes: Sequence[str]) -> str:
+    """Return the output `summary`, which ends with the `notes` that are not empty."""
     content = f"{counted(outputs.rows, 'row')} from " if outputs.rows else ""
     destination = _DESTINATIONS[role].format(cluster=cluster)
     sentences = [f"{outputs.verdict.capitalize()}: restored {content}{outputs.backup} into {destination}."]
@@ -77,4 +77,4 @@ def summarize(outputs: RestoreOutputs, cluster: str, role: RestoreRole, unreplay
         sentences.append(f"The backup was made with {outputs.left_out}.")
     if outputs.disabled_events:
         sentences.append("The events in disabled-events do not run.")
-    return " ".join(filter(None, [*sentences, unreplayed]))
+    return " ".join(filter(None, [*sentences, *notes]))

@@ -24,7 +24,7 @@ from steps.backups.dump_format.manifest import NotADump
 from steps.backups.like import read_manifest
 from steps.backups.loading.appliers import ApplierFailed
 from steps.backups.loading.grants import share_partial_revokes
-from steps.backups.loading.persisted import Settings, apply_settings, inherited_settings
+from steps.backups.loading.persisted import Settings, apply_settings, differing_settings, inherited_settings
 from steps.backups.loading.rows import Target
 from steps.backups.loading.time_zone import deferred_time_zone
 from steps.backups.loading.unlogged import IsAlone, never_alone
@@ -241,7 +241,17 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         return self._result(outputs)
 
     def _result(self, outputs: RestoreOutputs) -> RestoreResult:
-        return with_summary(outputs, summarize(outputs, self.cluster, self.lineage.role, self.describe_unreplayed()))
+        notes = [self._describe_kept_settings(), self.describe_unreplayed()]
+        return with_summary(outputs, summarize(outputs, self.cluster, self.lineage.role, notes))
+
+    def _describe_kept_settings(self) -> str:
+        """Name the settings in which an existing cluster differs from the source. A new one has `not-copied`."""
+        if self.create or not self.entry:
+            return ""
+        manifest = read_manifest(self.bucket, self.entry.name)
+        with self.primary().session() as connection:
+            names = differing_settings(connection, manifest.settings, manifest.mycnf)
+        return f"The cluster keeps other settings than the backup's source had: {', '.join(names)}." if names else ""
 
     def _match_source(self, outputs: RestoreOutputs) -> RestoreOutputs:
         """Apply the source's persisted variables, and add to the outputs whatever still differs from the source."""
@@ -266,9 +276,11 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         if not (self.options.like and self.entry and self.resource):
             return deferred
         manifest = read_manifest(self.bucket, self.entry.name)
-        source_mycnf = str(lookup(manifest.cluster_spec, "spec", "mycnf") or "")
         inherited = inherited_settings(
-            manifest.settings, source_mycnf=source_mycnf, own_mycnf=self.resource.mycnf, given=self.options.mycnf or ""
+            manifest.settings,
+            source_mycnf=manifest.mycnf,
+            own_mycnf=self.resource.mycnf,
+            given=self.options.mycnf or "",
         )
         return {**deferred, **inherited}
 

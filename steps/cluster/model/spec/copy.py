@@ -123,7 +123,7 @@ def lacking(source: SourceSpec, plain: Object) -> list[str]:
         spec.pop(field, None)
     found = [] if spec.pop("tlsUseSelfSigned", False) else ["TLS certificates"]
     wanted, present = settings_of(spec.pop("mycnf", "")), settings_of(actual.get("mycnf", ""))
-    found += ["mycnf"] if wanted.items() - present.items() else []
+    found += [f"mycnf[{name}]" for name in wanted if wanted[name] != present.get(name)]
     found += differences(spec, actual, depth=2)
     return found
 

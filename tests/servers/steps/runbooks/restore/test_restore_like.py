@@ -291,8 +291,8 @@ def test_restore_without_like_keeps_its_defaults_and_names_what_the_copy_lacks(b
     back_up(chart_cluster(PRODUCTION))
     found = run(find_backup, role="copy")
     assert (found.servers, found.routers, found.storage, found.mycnf) == (3, 2, "5Gi", "")
-    lacks = {"TLS certificates", "mycnf", "serviceAccountName", "podSpec.tolerations", "keyring", "readReplicas"}
-    assert lacks <= set(found.not_copied.split(", "))
+    lacks = {"TLS certificates", "serviceAccountName", "podSpec.tolerations", "keyring", "readReplicas"}
+    assert lacks <= set(found.not_copied.split(", ")) and "mycnf[max_connections]" in found.not_copied
     events = [json.loads(line) for line in capsys.readouterr().err.splitlines()]
     (warning,) = [event["message"] for event in events if event["event"] == "warning-given"]
     assert "like=backup" in warning
