@@ -107,13 +107,9 @@ def test_install_is_refused_if_the_bus_cannot_get_a_volume(kube: Kube, monkeypat
     )
 
 
-def test_manual_and_chart_give_the_commands_that_restart_the_bus() -> None:
-    root = PROJECT
-    for path, namespace in (
-        ("docs/upgrade.md", "orders"),
-        ("charts/tiphys/templates/NOTES.txt", "{{ .Release.Namespace }}"),
-    ):
-        assert all(command in (root / path).read_text() for command in bus.restart_commands(namespace)), path
+def test_changelog_gives_the_commands_that_restart_the_bus() -> None:
+    changelog = (PROJECT / "CHANGELOG.md").read_text()
+    assert all(command in changelog for command in bus.restart_commands("orders"))
 
 
 def test_artifact_repository_follows_the_encryption_settings(kube: Kube) -> None:
