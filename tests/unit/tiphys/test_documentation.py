@@ -298,6 +298,12 @@ def test_figures_in_the_readme_are_those_of_the_benchmarks() -> None:
     assert figures and figures <= seconds((PROJECT / "docs/benchmarks.md").read_text())
 
 
+def test_readme_has_few_figures_and_one_is_a_loss() -> None:
+    rows = re.findall(r"\| ([\d.]+) s \| [^|]+: ([\d.]+) s \|", (PROJECT / "README.md").read_text())
+    assert 3 <= len(rows) <= 4
+    assert any(float(ours) > float(theirs) for ours, theirs in rows)
+
+
 def test_runbooks_are_listed_by_property() -> None:
     folder = PROJECT / "manifests/base/workflows"
     manifests = [yaml.safe_load((folder / f"{name}.yaml").read_text()) for name in ("backup", "repair-cluster")]
