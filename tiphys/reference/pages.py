@@ -52,10 +52,66 @@ its time in `approved-at`.
 _COMMON_OUTPUTS = ("next", "approved-at")
 
 _COMMANDS_HEAD = """\
-# Command reference
+# Command line
 
 Every command has `--help`. Those with `--namespace` also take
-[`--kubeconfig` and `--context`](commands.md#where-a-command-acts).
+[`--kubeconfig` and `--context`](#where-a-command-acts).
+
+On a terminal, `--wait` shows a run's result, and `--verbose` adds its plan. In a pipe, the progress goes to stderr and
+all outputs to stdout. `NO_COLOR` disables color.
+
+## Where a command acts
+
+A command uses the first of `--kubeconfig`, `--home`, `KUBECONFIG`, the local platform and `~/.kube/config`. **The local
+platform counts even while it is stopped**, as after `make demo`. Without `-n`, `install` and `uninstall` use the
+namespace `tiphys`, and other commands use your context's namespace.
+
+`--context` selects a context, and skips the local platform. Every command that can change a cluster names its target in
+its first line on stderr. Credential plugins and HTTP proxies work as in kubectl.
+
+## History of changes
+
+```console
+$ tiphys history -n orders -c shop
+STARTED (UTC)     CLUSTER  RUNBOOK          RESULT
+2026-11-21 12:01  shop     rolling-restart  Succeeded
+  rolling-restart-x7k2p: Submitted by operator@example.com (enforced). Approved
+  by approver@example.com (enforced).
+```
+
+The history has each run of a built-in runbook that changes or disrupts a cluster, even if it was refused or terminated.
+It has no dry runs, backups or pruning. `-o json` adds the [parameters and plans](formats.md#records-of-changes).
+
+A name is `enforced` if the [admission policy](access.md) checked it, and otherwise `claimed`. The next `reap` after a
+run's end stores its record in the bucket. **A run that is deleted before that leaves no record.**
+
+## List backups
+
+```console
+$ tiphys backups list -n orders
+NAME                  AGE  SIZE   ROWS  MADE BY     VERIFIED RTO  KEPT AS
+shop-20261226-063813  78s  109kB  10k   tiphys+key  PASS 15s 26s  newest
+shop-20261226-063634  2m   106kB  10k   tiphys+key  never         last 2 of 3
+...
+```
+
+Under `MADE BY`, `tiphys` and `operator` are dumps, and `+key` means that a dump is encrypted. `physical`, `base` and
+`diff` are [physical backups](physical-backups.md), which are always encrypted. A `diff` cannot be restored without its
+`base`.
+
+`VERIFIED` has the verdict and age of the latest [verification](verify.md), `RTO` the time that it needed to restore the
+backup, and `KEPT AS` the [retention rule](prune.md) that keeps the backup.
+
+## Parameter values
+
+Write durations with a unit, as in `1h30m`, and volume sizes as in `5Gi`. Separate names with commas. Ambiguous values
+are refused. In the Argo form, put no spaces around `cluster`, because the value also names the run's mutex.
+
+## Shell completion
+
+    eval "$(_TIPHYS_COMPLETE=bash_source tiphys)"    # ~/.bashrc
+    eval "$(_TIPHYS_COMPLETE=zsh_source tiphys)"     # ~/.zshrc
+    _TIPHYS_COMPLETE=fish_source tiphys | source     # ~/.config/fish/config.fish
 """
 _COMMON_OPTIONS = ("kubeconfig", "context")
 

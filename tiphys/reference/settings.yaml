@@ -25,7 +25,7 @@
       [approval](safety.md#approval).
     tiphys.dev/protected: >-
       Any value other than `off`, `false` or `no` makes [every change](safety.md#protected-clusters) need an approval.
-    tiphys.dev/game-day: "`on` enables a weekly [game day](game-day.md)."
+    tiphys.dev/game-day: "`on` enables a weekly [game day](failover-drill.md#game-day)."
     tiphys.dev/compare-members: "`on` enables a weekly [comparison of the members](compare-members.md#every-week)."
     tiphys.dev/join-guard: "`on` keeps the [join guard](join-guard.md) running."
     tiphys.dev/incidents: >-
@@ -48,7 +48,7 @@
     tiphys.dev/prune-backups: The [retention rules](prune.md), such as `keep-daily=14 keep-monthly=12`.
     tiphys.dev/archive-binlogs: The parameters of the [binlog archiver](binlogs.md), such as `max-lag-seconds=60`.
     tiphys.dev/mirror-backups: The parameters of a [mirror](mirror.md) that follows continuously, such as `to-bucket=offsite`.
-    tiphys.dev/game-day: The parameters of the weekly [game day](game-day.md#every-week).
+    tiphys.dev/game-day: The parameters of the weekly [game day](failover-drill.md#every-week).
     tiphys.dev/compare-members: The parameters of the weekly [comparison](compare-members.md#every-week).
     tiphys.dev/app-url: The default URL for measuring [application downtime](reports.md#application-downtime).
     tiphys.dev/auto-repair: The runbooks that may [start automatically](advice.md#automatic-repairs), separated by commas or spaces.
