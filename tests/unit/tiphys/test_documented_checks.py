@@ -12,7 +12,7 @@ import pytest
 from steps.cluster.health.finding import Finding, unknown
 from tests.help import PROJECT
 
-INCIDENT_REPORT = PROJECT / "steps/runbooks/incident_report"
+INCIDENT_REPORT = PROJECT / "steps/orchestration/incident_analysis"
 """Its own findings describe gaps in that report, and `check-cluster` never shows them."""
 
 FORMATTED_NAMES = {"f'{found.kind}s'": {"labels", "annotations"}}
