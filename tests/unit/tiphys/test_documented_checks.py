@@ -12,7 +12,7 @@ import pytest
 from steps.cluster.health.finding import Finding, unknown
 from tests.help import PROJECT
 
-INCIDENT_REPORT = PROJECT / "steps/orchestration/incident_analysis"
+INCIDENT_REPORT = {PROJECT / "steps/runbooks/incident_report", PROJECT / "steps/orchestration/incident_analysis"}
 """Its own findings describe gaps in that report, and `check-cluster` never shows them."""
 
 FORMATTED_NAMES = {"f'{found.kind}s'": {"labels", "annotations"}}
@@ -76,7 +76,7 @@ def checks_in(path: Path) -> Iterator[str]:
 
 @pytest.fixture(scope="module")
 def implemented() -> set[str]:
-    paths = [path for path in (PROJECT / "steps").rglob("*.py") if INCIDENT_REPORT not in path.parents]
+    paths = [path for path in (PROJECT / "steps").rglob("*.py") if INCIDENT_REPORT.isdisjoint(path.parents)]
     return {name for path in paths for name in checks_in(path)}
 
 
