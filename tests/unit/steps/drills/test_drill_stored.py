@@ -1,7 +1,8 @@
 """Tests that data stored by release 0.1.0 in clusters and buckets still loads, and is written with the same keys.
 
 That release wrote the files in ``data/drill-0.1.0``. They contain a cluster lock and its drill journal entry, a
-measurement with its verification and report, and the state of a game day.
+measurement with its verification and report, and the state of a game day. ``data/drill-0.6.0`` has the
+measurement in the form of releases 0.6.0 to 0.9.0.
 """
 
 from __future__ import annotations
@@ -11,12 +12,15 @@ import json
 from pathlib import Path
 from typing import Any, cast
 
+import pytest
+
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
 from steps.drills import measurement
 from steps.drills.report import result
 from steps.drills.workload import verification
+from steps.drills.workload.attempts import Outcome
 from steps.runbooks.game_day import state
 from tests.help import PROJECT
 
@@ -78,6 +82,22 @@ def test_stored_measurement_round_trips(tmp_path: Path) -> None:
     measurement.save(measured, tmp_path / "again")
     again = json.loads(gzip.decompress((tmp_path / "again").read_bytes()))
     assert {name: again.get(name) for name in stored} == stored
+
+
+def test_measurement_with_slowed_clients_round_trips() -> None:
+    path = PROJECT / "tests/data/drill-0.6.0" / measurement.FILE
+    measured = measurement.load(path)
+    assert measured.clients[0].slowed == [(1.5, 2.5)]
+    assert measured.clients[0].attempts[0].outcome is Outcome.ACKNOWLEDGED
+    assert json.loads(json.dumps(measurement.to_json(measured))) == json.loads(gzip.decompress(path.read_bytes()))
+
+
+@pytest.mark.parametrize("key", ["clients", "members", "pods", "proof", "stalls", "target", "views"])
+def test_measurement_without_its_samples_is_rejected(key: str) -> None:
+    stored = json.loads(gzip.decompress((STORED / measurement.FILE).read_bytes()))
+    del stored[key]
+    with pytest.raises(KeyError, match=key):
+        measurement.from_json(stored)
 
 
 def test_report_has_the_stored_keys_and_numbers() -> None:
