@@ -6,7 +6,7 @@ metadata:
   annotations:
     tiphys.dev/about: |
       Changes the number of servers and Routers of a cluster, one server at a time. If the primary is to be removed, another
-      member becomes the primary first, which stops writes for about half a second.
+      member becomes the primary first, which briefly stops writes.
 
       If an earlier run ended before a new server got the members' settings, this run copies them, even without counts.
 
