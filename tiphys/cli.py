@@ -8,9 +8,11 @@ import pkgutil
 import sys
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 import click
 
+from steps.core.errors import StepError
 from steps.core.terminal import EscapingStream, standard_streams, unescaped
 from steps.core.termination import skip_collection_at_exit
 from tiphys.kubeconfig_options import inherited
@@ -95,6 +97,13 @@ class LazyGroup(click.Group):
             if isinstance(command := getattr(module, attribute, None), click.Command):
                 return naming_target(command, cmd_name)
         raise click.ClickException(f"{module_name} has no click command {cmd_name}: this is a bug")
+
+    def invoke(self, ctx: click.Context) -> Any:
+        """Run a command. Every expected failure is printed without a traceback, and has the exit code 1."""
+        try:
+            return super().invoke(ctx)
+        except StepError as error:
+            raise click.ClickException(str(error)) from error
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """List the commands by group without loading them. The summaries of all groups start in the same column."""

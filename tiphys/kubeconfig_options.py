@@ -15,6 +15,7 @@ from typing import Any, TextIO
 
 import click
 
+from steps.core.errors import StepError
 from steps.core.terminal import EscapingStream, unescaped
 
 _INHERITED = "tiphys.inherited-options"
@@ -71,6 +72,9 @@ def kubeconfig_options(function: Callable[..., Any]) -> Callable[..., Any]:
         except click.ClickException as error:
             # Click prints the error after this block. Its type must stay, because callers may catch it.
             vars(error).update(message=add(error.message))
+            raise
+        except StepError as error:
+            error.args = (add(str(error)),)
             raise
 
     return command

@@ -29,7 +29,7 @@ def naming_target(command: click.Command, name: str) -> click.Command:
 
 
 def _target(name: str, options: dict[str, Any]) -> str:
-    from tiphys.clients.cluster import address
+    from tiphys.clients.user import address
     from tiphys.local.process.settings import default_home
 
     if name in ON_PLATFORM:

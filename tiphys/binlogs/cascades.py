@@ -14,11 +14,11 @@ from functools import cached_property
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.tokens import Name
+from steps.core.errors import StepError
 from steps.core.text import join_names
 from tiphys.binlogs.filters import ChangeFilter
 from tiphys.binlogs.members import BinlogServer
 from tiphys.binlogs.summary import Change, Summary
-from tiphys.errors import ToolError
 
 _FOREIGN_KEYS = (
     "SELECT unique_constraint_schema, referenced_table_name, constraint_schema, table_name, delete_rule, update_rule"
@@ -68,7 +68,7 @@ class CascadeWarnings:
     def _effects(self) -> dict[Change, set[Change]] | None:
         """The changes to child tables that each change to a parent can cause, or None if they are unknown."""
         for member in self._members():
-            with suppress(ToolError):
+            with suppress(StepError):
                 return _read_effects(member)
         return None
 

@@ -33,7 +33,6 @@ from tiphys.binlogs.ddl_log import Ddl, DdlLog, Place
 from tiphys.binlogs.live import LiveServer
 from tiphys.binlogs.member_ddl import MemberDdl
 from tiphys.binlogs.table_layout import Layout, named_layout
-from tiphys.errors import ToolError
 
 _BESIDE_COLUMNS = ("INDEX", "KEY", "UNIQUE", "FULLTEXT", "SPATIAL", "FOREIGN", "CHECK", "PARTITION")
 
@@ -77,7 +76,7 @@ class Definitions:
                     # Report the mismatch instead of looking for the table's definition elsewhere.
                     problems.append(f"the definition from {known.source} does not match the logged column types")
                     break
-            except (_Unknown, StepError, ToolError) as error:
+            except (_Unknown, StepError) as error:
                 problems.append(str(error).rstrip("."))
         if not self._backups and isinstance(self._log, DdlLog):
             problems.append("there is no backup")
@@ -106,7 +105,7 @@ class Definitions:
                 backup = backups.pop(0)[0]
                 try:
                     origin = self._in_backup(backup, name)
-                except (StepError, ToolError):
+                except StepError:
                     # Skip an unreadable backup. An older backup or the archive may still have the definition.
                     continue
                 if origin or not backup.selection:

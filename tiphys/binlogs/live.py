@@ -7,14 +7,14 @@ import re
 import click
 
 from steps.backups.binlogs.archive.layout import Archive, Extent
+from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
-from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.cluster.model.resource import Cluster
 from steps.core.polling import poll
-from tiphys.clients.cluster import Cluster
 from tiphys.clients.mysql_login import root_login
-from tiphys.errors import NotFound
+from tiphys.clients.user import UserClient
 
 CATCH_UP_SECONDS = 30
 
@@ -29,7 +29,7 @@ def show_create_table(connection: Connection, name: Name) -> tuple[str, GtidSet]
 class LiveServer:
     """A server or Router of a cluster, which is accessed with the cluster's root account."""
 
-    def __init__(self, api: Cluster, cluster: str, address: str) -> None:
+    def __init__(self, api: UserClient, cluster: str, address: str) -> None:
         match = re.fullmatch(r"(?:\[([\da-fA-F:]+)\]|([\w.-]+))(?::(\d{1,5}))?", address)
         if not match or not 0 < int(match[3] or SERVER_PORT) < 1 << 16:
             raise click.UsageError(f"--mysql={address} is not an address. Use HOST:PORT, such as 127.0.0.1:3306.")
@@ -38,10 +38,10 @@ class LiveServer:
 
     def create_table(self, name: Name) -> tuple[str, GtidSet]:
         """Return a table's CREATE TABLE statement, and the server's `gtid_executed` just after it was read."""
-        clusters = {item["metadata"]["name"]: item for item in self._api.list("innodbclusters")}
+        clusters = {item["metadata"]["name"]: item for item in self._api.all("innodbclusters")}
         if self._cluster not in clusters:
             raise NotFound(f"the InnoDBCluster {self._cluster} no longer exists, so its password is unknown")
-        credentials = root_login(self._api, InnoDBCluster(clusters[self._cluster]))
+        credentials = root_login(self._api, Cluster(clusters[self._cluster]))
         with session(self._host, self._port, credentials, what="the live server") as connection:
             return show_create_table(connection, name)
 

@@ -8,6 +8,7 @@ from datetime import datetime
 from functools import cached_property
 from typing import TypeVar
 
+from steps.clients.kube.errors import ApiError, Forbidden
 from steps.clients.kube.port_forward import LOOPBACK, forward
 from steps.clients.mysql.binlog.events import BinlogReader, Transaction
 from steps.clients.mysql.binlog.files import start_of_file
@@ -16,15 +17,14 @@ from steps.clients.mysql.binlog.stream import request_binlog
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import wait_for_gtids
-from steps.cluster.model.client import CLUSTER_LABEL, NO_REPLICA
-from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.cluster.model.resource import Cluster
 from steps.cluster.state.topology import query_view
 from steps.core.errors import StepError
 from steps.core.timestamps import EPOCH, from_microseconds
 from tiphys.binlogs.screening import Passed
-from tiphys.clients.cluster import Cluster
 from tiphys.clients.mysql_login import forwarded_root_login
-from tiphys.errors import Forbidden, ToolError
+from tiphys.clients.user import UserClient
+from tiphys.errors import ToolError
 
 CATCH_UP_SECONDS = 2
 _Item = TypeVar("_Item", bound=Transaction | Passed)
@@ -34,9 +34,9 @@ _STATE_SQL = (
 
 
 class BinlogServer:
-    """A server pod and its state at the time `now`, by its own clock. Methods raise ToolError."""
+    """A server pod and its state at the time `now`, by its own clock. Methods raise StepError."""
 
-    def __init__(self, api: Cluster, pod: str, credentials: Credentials) -> None:
+    def __init__(self, api: UserClient, pod: str, credentials: Credentials) -> None:
         self._api, self.pod, self._credentials = api, pod, credentials
         with self.session() as connection:
             view = query_view(connection)
@@ -54,6 +54,8 @@ class BinlogServer:
                 session(LOOPBACK, port, self._credentials, what=f"pod {self.pod}", timeout=10) as connection,
             ):
                 yield connection
+        except (ToolError, ApiError):
+            raise
         except StepError as error:
             raise ToolError(f"cannot read the binlogs of {self.pod}: {error}") from error
 
@@ -102,16 +104,16 @@ class BinlogServer:
         return True
 
 
-def online_members(api: Cluster, resource: InnoDBCluster) -> list[BinlogServer]:
-    """Return the ONLINE members that respond. Raise ToolError if there are none, or if a permission is missing."""
+def online_members(api: UserClient, resource: Cluster) -> list[BinlogServer]:
+    """Return the ONLINE members that respond. Raise StepError if there are none, or if a permission is missing."""
     credentials, members, problems = forwarded_root_login(api, resource), [], []
-    for pod in api.list("pods", f"{CLUSTER_LABEL}={resource.name},component=mysqld,{NO_REPLICA}"):
+    for pod in api.servers(resource.name):
         try:
             members.append(BinlogServer(api, pod["metadata"]["name"], credentials))
         except Forbidden:
             raise
-        except ToolError as error:
-            problems.append(error.message)
+        except StepError as error:
+            problems.append(str(error))
     if not (online := [member for member in members if member.online]):
         raise ToolError(problems[0] if problems else f"{resource.name} has no ONLINE member. Run check-cluster.")
     return online

@@ -38,8 +38,8 @@ from tiphys.binlogs.screening import Passed, screened
 from tiphys.binlogs.summary import Summary, summarize
 from tiphys.binlogs.table_layout import Layout
 from tiphys.binlogs.window import Window
-from tiphys.clients.cluster import Cluster
 from tiphys.clients.keyring import read_keyring, uses_key
+from tiphys.clients.user import UserClient
 from tiphys.errors import ToolError
 
 HOW_TO_ARCHIVE = 'To archive a cluster\'s binlogs, add the label tiphys.dev/binlogs: "on".'
@@ -80,7 +80,7 @@ class ArchiveReader:
     """
 
     def __init__(
-        self, api: Cluster, bucket: Bucket, cluster: str, live: LiveServer | None = None, namespace: str = ""
+        self, api: UserClient, bucket: Bucket, cluster: str, live: LiveServer | None = None, namespace: str = ""
     ) -> None:
         namespace = namespace or api.namespace
         if cluster not in archived_clusters(bucket, namespace):

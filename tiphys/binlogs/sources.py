@@ -12,13 +12,15 @@ import click
 
 from steps.backups.binlogs.archive.commit_times import DISORDER, is_ahead
 from steps.backups.mirror.location import Location
+from steps.clients.kube.errors import ApiError
 from steps.clients.mysql.binlog.files import LIVE_HISTORY
 from steps.clients.mysql.binlog.scanner import Screen
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.clients.mysql.tokens import Name
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.policy.own_keys import effective_labels
-from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.cluster.model.resource import Cluster
+from steps.core.errors import StepError
 from steps.core.terminal import unescaped
 from tiphys.binlogs.cascades import CascadeWarnings
 from tiphys.binlogs.ddl_log import Place
@@ -32,9 +34,9 @@ from tiphys.binlogs.screening import Passed, screened
 from tiphys.binlogs.summary import Summary, summarize
 from tiphys.binlogs.table_layout import Layout
 from tiphys.binlogs.window import Window
-from tiphys.clients.cluster import Cluster, safe
 from tiphys.clients.location import open_location
 from tiphys.clients.s3 import bucket_of
+from tiphys.clients.user import UserClient, safe
 from tiphys.errors import ToolError
 
 MAX_LAG = timedelta(minutes=1)
@@ -43,7 +45,7 @@ MAX_LAG = timedelta(minutes=1)
 
 @contextmanager
 def open_sources(
-    api: Cluster, name: str, endpoint: str | None, live: LiveServer | None, location: Location | None
+    api: UserClient, name: str, endpoint: str | None, live: LiveServer | None, location: Location | None
 ) -> Iterator[Sources]:
     """Yield the sources of a cluster's transactions. Raise ToolError if neither of them can be read."""
     if location and location.parameters:
@@ -53,8 +55,8 @@ def open_sources(
     with ExitStack() as stack:
         try:
             archive = ArchiveReader(api, stack.enter_context(bucket_of(api, endpoint)), name, live)
-        except ToolError as error:
-            sources = Sources(api, name, None, error.message)
+        except (ToolError, ApiError) as error:
+            sources = Sources(api, name, None, str(error))
         else:
             sources = Sources(api, name, archive)
         yield sources
@@ -68,7 +70,7 @@ class Sources:
         damage: Errors for the unreadable objects of the archive found so far.
     """
 
-    def __init__(self, api: Cluster, name: str, archive: ArchiveReader | None, archive_problem: str = "") -> None:
+    def __init__(self, api: UserClient, name: str, archive: ArchiveReader | None, archive_problem: str = "") -> None:
         self._api, self._name, self._archive, self._archive_problem = api, name, archive, archive_problem
         self._cluster_problem, self._finders = "", dict[str, LayoutFinder]()
         self.damage = archive.damage if archive else []
@@ -86,10 +88,10 @@ class Sources:
             raise ToolError(f"{archive_problem.rstrip('.')}. {self._cluster_problem}")
 
     @cached_property
-    def _resource(self) -> InnoDBCluster | None:
+    def _resource(self) -> Cluster | None:
         try:
-            return InnoDBCluster(self._api.get("innodbclusters", safe(self._name, "cluster")))
-        except ToolError as error:
+            return Cluster(self._api.get("innodbclusters", safe(self._name, "cluster")))
+        except StepError as error:
             self._note_problem(error)
             return None
 
@@ -97,12 +99,12 @@ class Sources:
     def _members(self) -> list[BinlogServer]:
         try:
             return online_members(self._api, self._resource) if self._resource else []
-        except ToolError as error:
+        except StepError as error:
             self._note_problem(error)
             return []
 
-    def _note_problem(self, error: ToolError) -> None:
-        self._cluster_problem = f"The cluster's own binlogs cannot be read: {error.message}"
+    def _note_problem(self, error: StepError) -> None:
+        self._cluster_problem = f"The cluster's own binlogs cannot be read: {error}"
 
     def search(
         self, window: Window, found: Callable[[Summary], None], rows: RowSearch | None, screen: Screen | None = None
@@ -207,6 +209,6 @@ class _ArchiveOnly(Sources):
     """An archive from elsewhere. A local cluster with the same name may be unrelated to it."""
 
     @cached_property
-    def _resource(self) -> InnoDBCluster | None:
+    def _resource(self) -> Cluster | None:
         self._cluster_problem = "With --from-bucket or --from-namespace, only the archive is read."
         return None

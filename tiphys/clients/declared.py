@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
+from steps.clients.kube.errors import NotFound
 from steps.cluster.model.policy.declared import CONFIG_MAP, Declarations
-from steps.cluster.model.resource import Cluster as InnoDBCluster
-from tiphys.clients.cluster import Cluster
-from tiphys.errors import NotFound, ToolError
+from steps.cluster.model.resource import Cluster
+from steps.core.errors import StepError
+from tiphys.clients.user import UserClient
 
 
-def declarations_of(cluster: Cluster) -> Declarations:
+def declarations_of(cluster: UserClient) -> Declarations:
     """Return the clusters that the tiphys-clusters ConfigMap declares. Errors are stored in the result, not raised."""
     try:
         return Declarations.of(cluster.get("configmaps", CONFIG_MAP))
     except NotFound:
         return Declarations()
-    except ToolError as error:
-        return Declarations(error=error.message)
+    except StepError as error:
+        return Declarations(error=str(error))
 
 
-def clusters_with_declared(cluster: Cluster) -> list[InnoDBCluster]:
+def clusters_with_declared(cluster: UserClient) -> list[Cluster]:
     """Return the namespace's InnoDBClusters, with the labels and annotations from tiphys-clusters added."""
     declarations = declarations_of(cluster)
-    return [declarations.apply(InnoDBCluster(item)) for item in cluster.list("innodbclusters")]
+    return [declarations.apply(item) for item in cluster.clusters()]

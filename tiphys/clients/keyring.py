@@ -9,13 +9,14 @@ from contextlib import suppress
 from steps.backups.encryption import PASSED_VARIABLE, VARIABLES, Keyring
 from steps.backups.key_policy import SECRET, SOURCES, require_no_key_needed, requires_encryption
 from steps.backups.status.keys import UsableKeys, usable_keys
-from steps.core.errors import BadParameters, Refused
-from tiphys.clients.cluster import Cluster
+from steps.clients.kube.errors import Forbidden, NotFound
+from steps.core.errors import BadParameters, Refused, StepError
 from tiphys.clients.secret_names import secret_name
-from tiphys.errors import Forbidden, NotFound, ToolError
+from tiphys.clients.user import UserClient
+from tiphys.errors import ToolError
 
 
-def read_keyring(cluster: Cluster, reason: str, optional: bool = False) -> Keyring | None:
+def read_keyring(cluster: UserClient, reason: str, optional: bool = False) -> Keyring | None:
     """Return the keys from the environment, or else from the installation's Secret.
 
     Args:
@@ -31,14 +32,14 @@ def read_keyring(cluster: Cluster, reason: str, optional: bool = False) -> Keyri
         if optional and isinstance(error, NotFound):
             return None
         raise ToolError(
-            f"{reason}, and the Secret {name} cannot be read ({error.message}). Set the "
+            f"{reason}, and the Secret {name} cannot be read ({error}). Set the "
             "environment variable TIPHYS_BACKUP_KEY to the key."
         ) from error
     except (BadParameters, Refused) as error:
         raise ToolError(str(error)) from error
 
 
-def keyring_for_upload(cluster: Cluster) -> Keyring | None:
+def keyring_for_upload(cluster: UserClient) -> Keyring | None:
     """Return the keys, or None if there are none and the namespace allows that."""
     keyring = read_keyring(cluster, "the upload must be encrypted", optional=True)
     if keyring is None:
@@ -49,7 +50,7 @@ def keyring_for_upload(cluster: Cluster) -> Keyring | None:
     return keyring
 
 
-def uses_key(cluster: Cluster) -> bool:
+def uses_key(cluster: UserClient) -> bool:
     """Return whether the installation refuses unencrypted data, as far as the user may read its objects."""
     environment = os.environ | _policy(cluster)
     with suppress(NotFound, Forbidden):
@@ -57,13 +58,13 @@ def uses_key(cluster: Cluster) -> bool:
     return requires_encryption(environment)
 
 
-def read_usable_keys(cluster: Cluster) -> UsableKeys | None:
+def read_usable_keys(cluster: UserClient) -> UsableKeys | None:
     """Return the keys that a restore in the namespace would have, or None if the user cannot read them."""
     try:
         environment = {PASSED_VARIABLE: "true"} | _policy(cluster)
         with suppress(NotFound):
             environment |= _keys_in(cluster.secret(secret_name(cluster, SECRET)))
-    except ToolError:
+    except StepError:
         return None
     return usable_keys(environment)
 
@@ -72,7 +73,7 @@ def _keys_in(secret: Mapping[str, str]) -> dict[str, str]:
     return {variable: secret.get(key, "") for variable, key in VARIABLES.items()}
 
 
-def _policy(cluster: Cluster) -> dict[str, str]:
+def _policy(cluster: UserClient) -> dict[str, str]:
     """Return the variables from which a step learns whether it needs a key."""
     data = {}
     for name in {config_map for config_map, _ in SOURCES.values()}:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import copy
 import json
 import signal
 import sys
@@ -15,10 +14,11 @@ from typing import Any
 from urllib.parse import quote
 
 from steps.clients.kube.api import Object
-from steps.clients.kube.bodies import access_review, delete_options, without_empty
+from steps.clients.kube.bodies import delete_options, without_empty
+from steps.clients.kube.errors import Conflict, Forbidden, NotFound
 from steps.core import polling
-from tiphys.clients.cluster import Cluster, path_to
-from tiphys.errors import Busy, Conflict, Forbidden, NotFound, ToolError
+from tiphys.clients.user import Address, UserClient
+from tiphys.errors import Busy, ToolError
 
 MANAGER = "tiphys"
 """Field manager name for server-side apply."""
@@ -59,35 +59,25 @@ class Resource:
         return f"{prefix}/{self.plural}" + (f"/{quote(name)}" if name else "")
 
 
-class Kube(Cluster):
-    """A thread-safe `Cluster` that also handles objects of any kind, and retries if the API server is busy."""
+class ObjectClient(UserClient):
+    """A client that also handles objects of any kind, and retries if the API server is busy."""
 
-    def __init__(self, cluster: Cluster, namespace: str):
-        """Share the connection of `cluster`."""
-        # `Cluster.__init__` would load the kubeconfig and run its login plugin again.
-        self.where = cluster.where
-        self._connection = cluster._connection
-        self.namespace = namespace
+    def __init__(self, where: Address):
+        super().__init__(where)
         self._resources: dict[str, list[Resource]] = {}
         self._lock = threading.Lock()
 
-    def in_namespace(self, namespace: str) -> Kube:
-        """Return a client for another namespace that shares this connection. "" means this namespace."""
-        other = copy.copy(self)
-        other.namespace = namespace or self.namespace
-        return other
-
-    def call(self, method: str, path: str, body: Object | None = None, **more: Any) -> Object:
+    def _call(self, method: str, path: str, action: str, **request: Any) -> Object:
         """Send a request, retrying if the API server is busy, as it can be after new CRDs are installed."""
         deadline = polling.now() + _RETRY_SECONDS
         for pause in RETRY_DELAYS:
             try:
-                return super().call(method, path, body, **more)
+                return super()._call(method, path, action, **request)
             except Busy:
                 if polling.now() > deadline:
                     raise
                 polling.sleep(pause)
-        return super().call(method, path, body, **more)
+        return super()._call(method, path, action, **request)
 
     def resources_of(self, api_version: str) -> list[Resource]:
         """Return the resources of an API group and version, or an empty list if the cluster does not serve it."""
@@ -121,11 +111,7 @@ class Kube(Cluster):
         resource = self.resource(obj["apiVersion"], obj["kind"])
         return resource.path(obj["metadata"].get("namespace") or self.namespace, obj["metadata"]["name"])
 
-    def get(self, resource: str, name: str, namespace: str = "") -> Object:
-        """Return a namespaced object by the plural name of its resource. `namespace` defaults to the client's."""
-        return self.call("GET", path_to(resource, namespace or self.namespace, name))
-
-    def find(self, obj: Object) -> Object | None:
+    def find_object(self, obj: Object) -> Object | None:
         """Return the live version of an object, or None if it does not exist."""
         try:
             return self.call("GET", self.path_of(obj))
@@ -143,7 +129,7 @@ class Kube(Cluster):
             query["dryRun"] = "All"
         return self.call("PATCH", self.path_of(obj), obj, query=query, content_type=APPLY)
 
-    def create(self, obj: Object) -> bool:
+    def create_object(self, obj: Object) -> bool:
         """Create an object. Return False if it already exists."""
         resource = self.resource(obj["apiVersion"], obj["kind"])
         path = resource.path(obj["metadata"].get("namespace") or self.namespace)
@@ -153,13 +139,13 @@ class Kube(Cluster):
             return False
         return True
 
-    def delete(self, live: Object) -> None:
+    def delete_object(self, live: Object) -> None:
         """Delete an object, unless it is missing or has been recreated with the same name."""
         options = delete_options(None, "Background", uid=live["metadata"].get("uid"))
         with contextlib.suppress(NotFound):
             self.call("DELETE", self.path_of(live), options)
 
-    def all(self, resource: Resource, labels: str = "", namespace: str | None = None) -> list[Object]:
+    def objects_of(self, resource: Resource, labels: str = "", namespace: str | None = None) -> list[Object]:
         """List the objects of a resource, with `apiVersion` and `kind` filled in."""
         path = resource.path(namespace or self.namespace)
         response = self.call("GET", path, query=without_empty(labelSelector=labels))
@@ -171,15 +157,8 @@ class Kube(Cluster):
         objects = []
         for kind in kinds:
             with contextlib.suppress(Forbidden, NotFound, UnknownKind):
-                objects += self.all(self.resource(api_version, kind), labels, namespace)
+                objects += self.objects_of(self.resource(api_version, kind), labels, namespace)
         return objects
-
-    def is_allowed(self, verb: str, group: str, resource: str, namespace: str = "", name: str = "") -> bool:
-        """Return whether the current user has a permission."""
-        main, _, sub = resource.partition("/")
-        review = access_review(verb=verb, group=group, resource=main, subresource=sub, namespace=namespace, name=name)
-        path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
-        return bool(self.call("POST", path, review)["status"].get("allowed"))
 
 
 def display_name(obj: Object) -> str:
@@ -197,16 +176,16 @@ def without_server_fields(obj: Object) -> Object:
 
 
 @contextmanager
-def temporary_pod(kube: Kube, pod: Object) -> Iterator[None]:
+def temporary_pod(kube: ObjectClient, pod: Object) -> Iterator[None]:
     """Create a pod, and delete it when the block ends, also on Ctrl-C or SIGTERM."""
     is_main = threading.current_thread() is threading.main_thread()
     previous = signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number)) if is_main else None
     try:
-        kube.create(pod)
+        kube.create_object(pod)
         yield
     finally:
         if is_main:
             signal.signal(signal.SIGTERM, previous)
         # Clean up even if the create request failed, because the pod may have been created anyway.
-        if kube.find(pod) is not None:
-            kube.delete(pod)
+        if kube.find_object(pod) is not None:
+            kube.delete_object(pod)

@@ -12,6 +12,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from typing import Any
 
+from steps.clients.kube.errors import ApiError, Forbidden, NotFound
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.kube.port_forward import LOOPBACK, forward
 from steps.clients.s3 import gateway
@@ -19,9 +20,9 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import translate_errors
 from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings, check_key_names
 from steps.core.errors import BadParameters, StepError
-from tiphys.clients.cluster import Cluster
 from tiphys.clients.secret_names import secret_name
-from tiphys.errors import Forbidden, NotFound, ToolError
+from tiphys.clients.user import UserClient
+from tiphys.errors import ToolError
 
 TIMEOUT_SECONDS = 15.0
 REPORTS_SECRET = "tiphys-reports"
@@ -29,7 +30,7 @@ REPORTS_SECRET = "tiphys-reports"
 
 
 @contextmanager
-def bucket_of(cluster: Cluster, endpoint: str | None = None) -> Iterator[Bucket]:
+def bucket_of(cluster: UserClient, endpoint: str | None = None) -> Iterator[Bucket]:
     """Yield the bucket that stores a cluster's backups and reports.
 
     Args:
@@ -43,7 +44,7 @@ def bucket_of(cluster: Cluster, endpoint: str | None = None) -> Iterator[Bucket]
 
 
 @contextmanager
-def reports_bucket(cluster: Cluster, endpoint: str | None = None) -> Iterator[Bucket]:
+def reports_bucket(cluster: UserClient, endpoint: str | None = None) -> Iterator[Bucket]:
     """Yield the folder of the runs, with the key of `REPORTS_SECRET` if the user has it, or else the steps' key."""
     try:
         values = cluster.secret(REPORTS_SECRET)
@@ -57,9 +58,9 @@ def reports_bucket(cluster: Cluster, endpoint: str | None = None) -> Iterator[Bu
         # `open_bucket` lists the prefix, and the key for reports may list only this folder.
         with open_bucket(replace(settings, prefix=f"{settings.prefix}runs/")) as bucket:
             yield bucket
-    except ToolError as error:
+    except StepError as error:
         # The S3 client's advice names the Secret of the steps.
-        raise ToolError(error.message.replace(f"Secret {SECRET}", f"Secret {name}")) from error
+        raise ToolError(str(error).replace(f"Secret {SECRET}", f"Secret {name}")) from error
 
 
 @contextmanager
@@ -85,11 +86,13 @@ def open_bucket(settings: Settings, shared_client: Any = None) -> Iterator[Bucke
         finally:
             if shared_client is None:
                 bucket.close()
+    except (ToolError, ApiError):
+        raise
     except StepError as error:
         raise ToolError(f"{error}{_hint(settings, error)}") from error
 
 
-def settings_of(cluster: Cluster, endpoint: str | None = None) -> Settings:
+def settings_of(cluster: UserClient, endpoint: str | None = None) -> Settings:
     """Return the S3 settings from the cluster's Secret and ConfigMap.
 
     Raises:
@@ -112,7 +115,7 @@ def settings_of(cluster: Cluster, endpoint: str | None = None) -> Settings:
     return settings_from(cluster, name, secret, endpoint)
 
 
-def settings_from(cluster: Cluster, name: str, secret: Mapping[str, str], endpoint: str | None = None) -> Settings:
+def settings_from(cluster: UserClient, name: str, secret: Mapping[str, str], endpoint: str | None = None) -> Settings:
     """Return the S3 settings from the values of the Secret `name` and the cluster's ConfigMap, or raise ToolError."""
     try:
         data: Mapping[str, str] = cluster.config_map(CONFIG_MAP)
@@ -132,10 +135,10 @@ def settings_from(cluster: Cluster, name: str, secret: Mapping[str, str], endpoi
     return replace(settings, timeout=min(settings.timeout, TIMEOUT_SECONDS))
 
 
-def _forward_to_gateway(cluster: Cluster) -> str:
+def _forward_to_gateway(cluster: UserClient) -> str:
     """Return a local URL of the backup volume's gateway, which works until the process ends."""
     selector = f"app.kubernetes.io/name={gateway.NAME}"
-    if not (pod := next(filter(is_ready, cluster.list("pods", selector)), None)):
+    if not (pod := next(filter(is_ready, cluster.all("pods", selector)), None)):
         raise ToolError(f"the backup volume has no ready pod: kubectl -n {cluster.namespace} get pods -l {selector}")
     stack = ExitStack()
     atexit.register(stack.close)

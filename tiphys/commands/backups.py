@@ -10,11 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from tiphys.clients.cluster import Cluster
+from steps.clients.kube.errors import ApiError, NotFound
+from steps.core.errors import StepError
+from tiphys.clients.user import UserClient
 from tiphys.commands.location import location_options
 from tiphys.commands.runs import cluster_options, endpoint_option
 from tiphys.doctor.findings import terminal_width
-from tiphys.errors import NotFound, ToolError
+from tiphys.errors import ToolError
 from tiphys.runs.labelled_lines import fitted
 from tiphys.runs.printed import submit_command
 
@@ -47,7 +49,7 @@ def backups() -> None:
 @endpoint_option
 @cluster_options
 def list_backups(
-    cluster: Cluster,
+    cluster: UserClient,
     only: str | None,
     output: str,
     endpoint: str | None,
@@ -149,7 +151,7 @@ def list_backups(
 @endpoint_option
 @cluster_options
 def show_backup(
-    cluster: Cluster,
+    cluster: UserClient,
     name: str,
     source_cluster: str | None,
     output: str,
@@ -208,7 +210,7 @@ def show_backup(
 @click.option("--note", metavar="TEXT", help="Why the backup is kept. [default: its current note]")
 @endpoint_option
 @cluster_options
-def keep(cluster: Cluster, name: str, days: int, note: str | None, endpoint: str | None) -> None:
+def keep(cluster: UserClient, name: str, days: int, note: str | None, endpoint: str | None) -> None:
     """Keep backup NAME, whatever the retention rules say."""
     from steps.backups.catalog.keep import keep_backup
 
@@ -227,7 +229,7 @@ def keep(cluster: Cluster, name: str, days: int, note: str | None, endpoint: str
 )
 @endpoint_option
 @cluster_options
-def release(cluster: Cluster, name: str, endpoint: str | None, group: bool = False) -> None:
+def release(cluster: UserClient, name: str, endpoint: str | None, group: bool = False) -> None:
     """Let the retention rules apply to backup NAME again."""
     from steps.backups.catalog.earlier_clusters import release_earlier
     from steps.backups.catalog.keep import release_backup
@@ -255,7 +257,7 @@ def _release_group(bucket: Bucket, catalog: Catalog, backup: Backup) -> None:
 
 
 @contextmanager
-def _open_backup(cluster: Cluster, name: str, endpoint: str | None) -> Iterator[tuple[Bucket, Catalog, Backup]]:
+def _open_backup(cluster: UserClient, name: str, endpoint: str | None) -> Iterator[tuple[Bucket, Catalog, Backup]]:
     from tiphys.clients.location import location_of, open_location
 
     with open_location(cluster, location_of(cluster, None, None), endpoint) as bucket:
@@ -268,7 +270,7 @@ def _open_backup(cluster: Cluster, name: str, endpoint: str | None) -> Iterator[
         yield bucket, catalog, backup
 
 
-def _catalog(cluster: Cluster, bucket: Bucket, *, leftovers: bool) -> Catalog:
+def _catalog(cluster: UserClient, bucket: Bucket, *, leftovers: bool) -> Catalog:
     """Return the catalog as the installation's steps see it."""
     from dataclasses import replace
 
@@ -279,7 +281,7 @@ def _catalog(cluster: Cluster, bucket: Bucket, *, leftovers: bool) -> Catalog:
     return replace(catalog, refuses_plain=uses_key(cluster))
 
 
-def _spans(cluster: Cluster, location: Location, bucket: Bucket, finished: list[Backup]) -> dict[str, Span]:
+def _spans(cluster: UserClient, location: Location, bucket: Bucket, finished: list[Backup]) -> dict[str, Span]:
     """Return each backup's point-in-time recovery period. If the binlog archive is unreadable, only print a warning."""
     from steps.core.errors import StepError
     from tiphys.binlogs.status import backup_spans, key_warnings
@@ -295,21 +297,21 @@ def _spans(cluster: Cluster, location: Location, bucket: Bucket, finished: list[
     return spans
 
 
-def _installation(cluster: Cluster) -> str:
+def _installation(cluster: UserClient) -> str:
     """Return the installation ID that the steps use. A kubeconfig for a proxy has a different CA than the pods."""
     from steps.clients.kube.installation import SETTING, fingerprint, installation_id, parse_id
     from steps.clients.s3.settings import CONFIG_MAP
 
-    with suppress(ToolError):
+    with suppress(ToolError, ApiError):  # An invalid ID is an error.
         if fixed := parse_id(cluster.config_map(CONFIG_MAP).get(SETTING, "")):
             return fixed
     try:
         return fingerprint(cluster.config_map("kube-root-ca.crt")["ca.crt"].encode())
-    except (ToolError, KeyError):
+    except (StepError, KeyError):
         return installation_id(str(cluster.where.kubeconfig or ""), cluster.where.context)
 
 
-def _decisions(cluster: Cluster, bucket: Bucket, catalog: Catalog, location: Location) -> dict[str, Decision]:
+def _decisions(cluster: UserClient, bucket: Bucket, catalog: Catalog, location: Location) -> dict[str, Decision]:
     from steps.backups.catalog.leases import active_leases
     from steps.backups.catalog.retention import Decision
     from tiphys.clients.declared import clusters_with_declared
@@ -346,11 +348,11 @@ def _print(document: Any, output: str) -> None:
         click.echo(yaml.safe_dump(document, sort_keys=False, allow_unicode=True), nl=False)
 
 
-def _without_backups(cluster: Cluster, only: str | None, backed_up: set[str]) -> str:
+def _without_backups(cluster: UserClient, only: str | None, backed_up: set[str]) -> str:
     """Return the hint for an empty list. It advises a backup only of a cluster that may exist."""
     known: set[str] = set()
-    with suppress(ToolError):
-        known = backed_up | {each["metadata"]["name"] for each in cluster.list("innodbclusters")}
+    with suppress(StepError):
+        known = backed_up | {each["metadata"]["name"] for each in cluster.all("innodbclusters")}
     if only and known and only not in known:
         return f"There is no cluster {only}, and no backup of it. These are known: {', '.join(sorted(known))}."
     command = submit_command("backup", cluster.namespace, cluster=only or "...")

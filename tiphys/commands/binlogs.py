@@ -14,7 +14,7 @@ import click
 from steps.core.text import counted
 from tiphys.binlogs.text import wrap
 from tiphys.binlogs.window import DEFAULT_WINDOW, parse_window
-from tiphys.clients.cluster import Cluster
+from tiphys.clients.user import UserClient
 from tiphys.commands.location import location_options
 from tiphys.commands.runs import cluster_options, endpoint_option
 from tiphys.errors import ToolError
@@ -114,7 +114,7 @@ def binlogs() -> None:
 @endpoint_option
 @cluster_options
 def list_transactions(
-    cluster: Cluster,
+    cluster: UserClient,
     name: str,
     tables: tuple[str, ...],
     limit: int,
@@ -232,7 +232,7 @@ def list_transactions(
 @endpoint_option
 @cluster_options
 def show_transaction(
-    cluster: Cluster,
+    cluster: UserClient,
     gtid: str,
     name: str,
     tables: tuple[str, ...],
@@ -300,7 +300,7 @@ def show_transaction(
 @click.option("--check-all", is_flag=True, help="Also look for lost objects before the newest backup. This is slower.")
 @cluster_options
 def show_status(
-    cluster: Cluster,
+    cluster: UserClient,
     name: str | None,
     as_json: bool,
     endpoint: str | None,
@@ -357,7 +357,7 @@ def show_status(
 @endpoint_option
 @cluster_options
 def export_files(
-    cluster: Cluster,
+    cluster: UserClient,
     name: str,
     folder: Path,
     endpoint: str | None,
@@ -427,12 +427,12 @@ def _program() -> str:
     return f"tiphys --home {shlex.quote(str(home))}" if home else "tiphys"
 
 
-def _given_options(cluster: Cluster, *names: str) -> list[str]:
+def _given_options(cluster: UserClient, *names: str) -> list[str]:
     params = click.get_current_context().params | {"namespace": cluster.namespace}
     return [f"--{name} {shlex.quote(params[name])}" for name in names if params[name]]
 
 
-def _submit_options(cluster: Cluster, location: Location) -> list[str]:
+def _submit_options(cluster: UserClient, location: Location) -> list[str]:
     parameters = [f"-p {name}={value}" for name, value in location.parameters.items()]
     return [*_given_options(cluster, "kubeconfig", "context", "namespace"), *parameters]
 

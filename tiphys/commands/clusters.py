@@ -8,10 +8,11 @@ from datetime import UTC, datetime
 
 import click
 
-from tiphys.clients.cluster import Cluster
+from steps.clients.kube.errors import NotFound
+from tiphys.clients.user import UserClient
 from tiphys.commands import completion
 from tiphys.commands.runs import cluster_options, endpoint_option
-from tiphys.errors import NotFound, ToolError
+from tiphys.errors import ToolError
 
 
 @click.command()
@@ -20,7 +21,9 @@ from tiphys.errors import NotFound, ToolError
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @endpoint_option
 @cluster_options
-def clusters(cluster: Cluster, everywhere: bool, as_json: bool, endpoint: str | None, name: str | None = None) -> None:
+def clusters(
+    cluster: UserClient, everywhere: bool, as_json: bool, endpoint: str | None, name: str | None = None
+) -> None:
     """List the clusters with their health, backups and drills.
 
     Each row shows the result and age of the last check, the last backup, verification and drill, and the period that
@@ -56,7 +59,7 @@ def clusters(cluster: Cluster, everywhere: bool, as_json: bool, endpoint: str | 
         click.echo("\n".join(line for text in (empty, *notes) for line in wrapped(text)))
 
 
-def _show_one(cluster: Cluster, name: str, endpoint: str | None, now: datetime, *, as_json: bool) -> None:
+def _show_one(cluster: UserClient, name: str, endpoint: str | None, now: datetime, *, as_json: bool) -> None:
     from tiphys.fleet.details import lines, read_details
     from tiphys.fleet.survey import survey
 

@@ -6,33 +6,33 @@ from collections.abc import Callable, Iterable
 
 import click
 
-from tiphys.clients.cluster import Cluster, address, is_internal
-from tiphys.errors import ToolError
+from steps.core.errors import StepError
+from tiphys.clients.user import UserClient, address, is_internal
 
 Completion = Callable[[click.Context, click.Parameter, str], list[str]]
 
 
-def _completion(candidates: Callable[[Cluster, click.Context, str], Iterable[str]]) -> Completion:
+def _completion(candidates: Callable[[UserClient, click.Context, str], Iterable[str]]) -> Completion:
     def complete(context: click.Context, _: click.Parameter, typed: str) -> list[str]:
         try:
             options = context.params
-            cluster = Cluster(address(options.get("kubeconfig"), options.get("namespace"), options.get("context")))
+            cluster = UserClient(address(options.get("kubeconfig"), options.get("namespace"), options.get("context")))
             return sorted(each for each in candidates(cluster, context, typed) if each.startswith(typed))
-        except ToolError:
+        except StepError:
             return []
 
     return complete
 
 
-def _runbooks(cluster: Cluster, *_: object) -> list[str]:
-    return [each["metadata"]["name"] for each in cluster.list("workflowtemplates") if not is_internal(each)]
+def _runbooks(cluster: UserClient, *_: object) -> list[str]:
+    return [each["metadata"]["name"] for each in cluster.all("workflowtemplates") if not is_internal(each)]
 
 
-def _clusters(cluster: Cluster, *_: object) -> list[str]:
-    return [each["metadata"]["name"] for each in cluster.list("innodbclusters")]
+def _clusters(cluster: UserClient, *_: object) -> list[str]:
+    return [each["metadata"]["name"] for each in cluster.all("innodbclusters")]
 
 
-def _parameters(cluster: Cluster, context: click.Context, typed: str) -> list[str]:
+def _parameters(cluster: UserClient, context: click.Context, typed: str) -> list[str]:
     from tiphys.argo.rules import rules_by_parameter
 
     # Click has not assigned the arguments yet if the command line ends with an option that lacks its value.

@@ -20,7 +20,7 @@ from tiphys.commands.install_options import (
 )
 
 if TYPE_CHECKING:
-    from tiphys.clients.objects import Kube
+    from tiphys.clients.objects import ObjectClient
     from tiphys.doctor.findings import Finding
     from tiphys.install.credentials import S3
     from tiphys.install.pack import InstallOptions
@@ -49,7 +49,7 @@ if TYPE_CHECKING:
 @s3_options
 @partial(installation_options, default=None)
 def doctor(
-    kube: Kube,
+    kube: ObjectClient,
     as_json: bool,
     overlays: tuple[str, ...],
     s3_bucket: str,
@@ -95,7 +95,7 @@ def doctor(
 
 
 def _examine(
-    kube: Kube, requested: InstallOptions, parts: Parts, s3: S3 | None, *, skip_image: bool
+    kube: ObjectClient, requested: InstallOptions, parts: Parts, s3: S3 | None, *, skip_image: bool
 ) -> Iterator[Finding]:
     """Check the existing installation, or the one that an install with these options would create."""
     from itertools import chain

@@ -7,7 +7,7 @@ from dataclasses import asdict
 
 import click
 
-from tiphys.clients.cluster import Cluster
+from tiphys.clients.user import UserClient
 from tiphys.commands.runs import cluster_options, endpoint_option
 from tiphys.errors import ToolError
 
@@ -18,7 +18,7 @@ from tiphys.errors import ToolError
 @click.option("-o", "output", type=click.Choice(["json"]), help="Print JSON, with parameters and plans.")
 @endpoint_option
 @cluster_options
-def history(cluster: Cluster, only: str | None, limit: int, output: str | None, endpoint: str | None) -> None:
+def history(cluster: UserClient, only: str | None, limit: int, output: str | None, endpoint: str | None) -> None:
     """List the newest changes to clusters, even if their runs are gone.
 
     A name is enforced if the admission policy checked it, and otherwise only claimed. If the bucket or a record cannot

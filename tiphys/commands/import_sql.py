@@ -8,9 +8,10 @@ from pathlib import Path
 import click
 
 from steps.clients.kube.workflows import instance_labels
+from steps.core.errors import StepError
 from steps.core.terminal import unescaped
 from tiphys.argo.arguments import workflow
-from tiphys.clients.cluster import Cluster
+from tiphys.clients.user import UserClient
 from tiphys.commands.runs import checked_values, cluster_options, endpoint_option, wait
 from tiphys.errors import ToolError
 
@@ -37,7 +38,7 @@ TEMPLATE = "import-sql"
 @endpoint_option
 @cluster_options
 def import_command(
-    cluster: Cluster,
+    cluster: UserClient,
     file: Path,
     name: str,
     schema: str | None,
@@ -73,7 +74,7 @@ def import_command(
         try:
             manifest = workflow(TEMPLATE, {**parameters, "file": key}, name=None, labels=labels)
             run = cluster.create_workflow(manifest, False)["metadata"]["name"]
-        except ToolError:
+        except StepError:
             bucket.delete(key)
             raise
     if then_wait or dry_run:

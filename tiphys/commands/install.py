@@ -24,7 +24,7 @@ from tiphys.errors import ToolError
 from tiphys.runs.wrapping import fitted
 
 if TYPE_CHECKING:
-    from tiphys.clients.objects import Kube
+    from tiphys.clients.objects import ObjectClient
     from tiphys.doctor.findings import Finding
     from tiphys.install.credentials import S3
     from tiphys.install.existing import Existing
@@ -108,7 +108,7 @@ WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
 @click.option("--verbose", is_flag=True, help="On a terminal, list each object instead of showing the progress.")
 @installation_options
 def install(  # noqa: C901
-    kube: Kube,
+    kube: ObjectClient,
     dry_run: bool,
     diff: bool,
     overlays: tuple[str, ...],
@@ -258,7 +258,7 @@ def _is_terminal() -> bool:
     return sys.stdout.isatty()
 
 
-def refuse_local(kube: Kube) -> None:
+def refuse_local(kube: ObjectClient) -> None:
     """Raise ToolError if the target is the local platform, which `tiphys up` manages."""
     if kube.where.platform is not None:
         raise ToolError(
@@ -267,7 +267,7 @@ def refuse_local(kube: Kube) -> None:
         )
 
 
-def _refuse_helm(kube: Kube, found: Existing) -> None:
+def _refuse_helm(kube: ObjectClient, found: Existing) -> None:
     if found.helm_release:
         raise ToolError(
             f"Tiphys in namespace {kube.namespace} is managed by {found.helm_release}, so nothing was installed. "
@@ -283,7 +283,7 @@ def _require_image(selected: Selection) -> None:
         )
 
 
-def _grant(kube: Kube, *, dry_run: bool, diff: bool, force: bool) -> None:
+def _grant(kube: ObjectClient, *, dry_run: bool, diff: bool, force: bool) -> None:
     """Apply only the namespace's node permissions."""
     from tiphys.install import apply, applyset, existing, node_permissions, pack, parts, plan
 
@@ -344,7 +344,7 @@ def _print_finding(finding: Finding) -> None:
     click.echo("\n".join(finding.lines(terminal_width(sys.stderr))), err=True)
 
 
-def _check_image(kube: Kube, objects: list[dict[str, Any]], outcome: str, hint: str) -> None:
+def _check_image(kube: ObjectClient, objects: list[dict[str, Any]], outcome: str, hint: str) -> None:
     """Start a pod from the step image, and raise ToolError if that fails."""
     from tiphys.doctor import check_step_image
     from tiphys.doctor.findings import ERROR
@@ -357,7 +357,9 @@ def _check_image(kube: Kube, objects: list[dict[str, Any]], outcome: str, hint: 
             raise ToolError(f"{outcome}, because the step image does not work. Fix it and install again{hint}")
 
 
-def _check_cluster(kube: Kube, found: Existing, objects: list[dict[str, Any]], s3: S3 | None, then_wait: bool) -> None:
+def _check_cluster(
+    kube: ObjectClient, found: Existing, objects: list[dict[str, Any]], s3: S3 | None, then_wait: bool
+) -> None:
     """Run the doctor checks and print any problems.
 
     Raises:
@@ -429,7 +431,7 @@ def _show_status(text: str) -> None:
 
 
 def _wait(
-    kube: Kube,
+    kube: ObjectClient,
     objects: list[dict[str, Any]],
     seconds: float,
     settle_seconds: float,
@@ -486,7 +488,7 @@ def _print_waiting(reasons: dict[str, str]) -> None:
         click.echo(f"waiting   {name}: {reason}")
 
 
-def _print_next_steps(kube: Kube, selected: Selection, objects: list[dict[str, Any]], is_new: bool) -> None:
+def _print_next_steps(kube: ObjectClient, selected: Selection, objects: list[dict[str, Any]], is_new: bool) -> None:
     from tiphys.install import next_steps
 
     clusters = next_steps.find_clusters(kube)

@@ -10,7 +10,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
-from tiphys.clients.cluster import Cluster, address, safe
+from tiphys.clients.user import address, safe
 from tiphys.kubeconfig_options import kubeconfig_options
 from tiphys.local.process.settings import NAMESPACE
 
@@ -38,12 +38,11 @@ def installation_options(function: Callable[..., Any], default: str | None = NAM
     def command(
         *args: Any, kubeconfig: str | None, namespace: str | None, context: str | None = None, **kwargs: Any
     ) -> Any:
-        from tiphys.clients.objects import Kube
+        from tiphys.clients.objects import ObjectClient
 
         if namespace is not None:
             safe(namespace, "namespace")
-        cluster = Cluster(address(kubeconfig, namespace, context))
-        return function(*args, kube=Kube(cluster, cluster.namespace), **kwargs)
+        return function(*args, kube=ObjectClient(address(kubeconfig, namespace, context)), **kwargs)
 
     return command
 

@@ -8,7 +8,7 @@ import sys
 
 import click
 
-from tiphys.clients.cluster import Cluster
+from tiphys.clients.user import UserClient
 from tiphys.commands import completion
 from tiphys.commands.runs import cluster_options
 
@@ -19,7 +19,7 @@ _json = click.option("-o", "output", type=click.Choice(["json"]), help="Print JS
 @click.argument("name", required=False, shell_complete=completion.runbooks)
 @_json
 @cluster_options
-def templates(cluster: Cluster, name: str | None, output: str | None) -> None:
+def templates(cluster: UserClient, name: str | None, output: str | None) -> None:
     """List all runbooks, or show the parameters of runbook NAME."""
     from tiphys.runs.listing import parameter_rows, template_list, template_page, template_rows
 
@@ -30,7 +30,7 @@ def templates(cluster: Cluster, name: str | None, output: str | None) -> None:
         else:
             click.echo("\n".join(template_page(template)))
         return
-    rows = template_rows(cluster.list("workflowtemplates"))
+    rows = template_rows(cluster.all("workflowtemplates"))
     if output == "json":
         click.echo(json.dumps(rows, indent=2))
     elif not rows:
@@ -50,12 +50,12 @@ runbooks.name = "runbooks"
 @click.option("--limit", type=click.IntRange(min=1), default=20, show_default=True, help="Number of runs to list.")
 @click.option("-o", "output", type=click.Choice(["json", "name"]), help="Print JSON, or only the names.")
 @cluster_options
-def runs(cluster: Cluster, limit: int, output: str | None) -> None:
+def runs(cluster: UserClient, limit: int, output: str | None) -> None:
     """List the newest runs, with phase, age and verdict."""
     from tiphys.runs.listing import run_rows, table
     from tiphys.runs.waits import read_waits
 
-    workflows = cluster.list("workflows")
+    workflows = cluster.all("workflows")
     rows = run_rows(workflows, limit, waits=read_waits(cluster, workflows))
     if output == "json":
         click.echo(json.dumps(rows, indent=2))

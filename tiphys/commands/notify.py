@@ -6,7 +6,7 @@ import sys
 
 import click
 
-from tiphys.clients.cluster import Cluster
+from tiphys.clients.user import UserClient
 from tiphys.commands.runs import cluster_options
 
 
@@ -20,7 +20,7 @@ def notify() -> None:
     "--timeout", type=click.FloatRange(min=0), default=180, show_default=True, help="Maximum time to wait, in seconds."
 )
 @cluster_options
-def test(cluster: Cluster, timeout: float) -> None:
+def test(cluster: UserClient, timeout: float) -> None:
     """Send a test message to every destination.
 
     The message is sent from a pod in the cluster with the Secret tiphys-notify, as real messages are. The command

@@ -15,14 +15,16 @@ import click
 
 from eventsources.scopes import SCOPES, route_scopes
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden, NotFound, Unreachable
 from steps.clients.kube.workflows import instance_labels, outputs_of
+from steps.core.errors import StepError
 from steps.core.polling import now, poll
 from steps.core.terminal import escape_controls, unescaped
 from tiphys.argo.arguments import declared, errors_by_rules, scheduled, workflow
 from tiphys.argo.nodes import phase_of
-from tiphys.clients.cluster import Cluster, address, is_internal
+from tiphys.clients.user import UserClient, address, is_internal
 from tiphys.commands import completion
-from tiphys.errors import Forbidden, NotFound, ToolError, Unreachable
+from tiphys.errors import ToolError
 from tiphys.kubeconfig_options import kubeconfig_options
 from tiphys.runs import keys
 from tiphys.runs.wrapping import fitted
@@ -49,7 +51,7 @@ def cluster_options(function: Callable[..., Any]) -> Callable[..., Any]:
     def command(
         *args: Any, kubeconfig: str | None, namespace: str | None, context: str | None = None, **kwargs: Any
     ) -> Any:
-        return function(*args, cluster=Cluster(address(kubeconfig, namespace, context)), **kwargs)
+        return function(*args, cluster=UserClient(address(kubeconfig, namespace, context)), **kwargs)
 
     return command
 
@@ -96,7 +98,7 @@ _wait = click.option("--wait", "then_wait", is_flag=True, help="Wait for the run
 )
 @cluster_options
 def submit(
-    cluster: Cluster,
+    cluster: UserClient,
     template: str | None,
     pairs: tuple[str, ...],
     name: str | None,
@@ -150,7 +152,7 @@ def submit(
 @click.option("-o", "output", type=click.Choice(["json", "name"]), help="Print the Workflow as JSON, or only its name.")
 @cluster_options
 def trigger(
-    cluster: Cluster,
+    cluster: UserClient,
     template: str | None,
     pairs: tuple[str, ...],
     key: str | None,
@@ -194,7 +196,7 @@ def trigger(
         click.echo(f"{posted.workflow} {state}; follow it with `tiphys wait {posted.workflow} -n {cluster.namespace}`")
 
 
-def _local_webhook_url(cluster: Cluster) -> str:
+def _local_webhook_url(cluster: UserClient) -> str:
     if cluster.where.platform is None:
         raise ToolError("the webhook URL of this cluster is not known: add --url https://...")
     return f"http://127.0.0.1:{cluster.where.platform.webhook_port}"
@@ -215,7 +217,7 @@ def _checked_key(typed: str) -> str:
 @click.option("-o", "output", type=click.Choice(["json"]), help="Print the finished Workflow as JSON.")
 @_verbose
 @cluster_options
-def wait(cluster: Cluster, name: str, timeout: float | None, output: str | None, verbose: bool = False) -> None:
+def wait(cluster: UserClient, name: str, timeout: float | None, output: str | None, verbose: bool = False) -> None:
     """Wait for run NAME to end.
 
     Exits with 0 if the run succeeds, and 1 if it fails or its key was also used for a different request.
@@ -230,18 +232,18 @@ def wait(cluster: Cluster, name: str, timeout: float | None, output: str | None,
         _follow(cluster, name, timeout, output, verbose=verbose, check=check)
     except NotFound as error:
         hint = "If you sent it to the webhook, check that no value was null, because such a request can be dropped"
-        raise NotFound(f"{error.message}. {hint}") from error
+        raise NotFound(f"{error}. {hint}") from error
 
 
 @click.command(epilog='\b\nExample:\n  curl -H "Authorization: Bearer $(tiphys token)" ...')
 @click.option("--scope", type=click.Choice(SCOPES), help="Print the token that the routes of this scope accept.")
 @cluster_options
-def token(cluster: Cluster, scope: str | None = None) -> None:
+def token(cluster: UserClient, scope: str | None = None) -> None:
     """Print the bearer token of the webhooks."""
     click.echo(_webhook_token(cluster, scope))
 
 
-def _webhook_token(cluster: Cluster, scope: str | None) -> str:
+def _webhook_token(cluster: UserClient, scope: str | None) -> str:
     from tiphys.clients.secret_names import secret_name
     from tiphys.runs.webhook import read_token
 
@@ -252,7 +254,7 @@ def _webhook_token(cluster: Cluster, scope: str | None) -> str:
 @click.argument("name")
 @_parameters
 @cluster_options
-def resume(cluster: Cluster, name: str, pairs: tuple[str, ...]) -> None:
+def resume(cluster: UserClient, name: str, pairs: tuple[str, ...]) -> None:
     """Resume run NAME, which is waiting for input.
 
     Supply the input with -p, such as `-p approve=YES`.
@@ -267,7 +269,7 @@ def resume(cluster: Cluster, name: str, pairs: tuple[str, ...]) -> None:
 @click.command()
 @click.argument("name")
 @cluster_options
-def stop(cluster: Cluster, name: str) -> None:
+def stop(cluster: UserClient, name: str) -> None:
     """Stop run NAME and let it clean up."""
     from tiphys.runs.resuming import stop
 
@@ -282,7 +284,7 @@ def stop(cluster: Cluster, name: str) -> None:
 @click.command()
 @click.argument("name")
 @cluster_options
-def terminate(cluster: Cluster, name: str) -> None:
+def terminate(cluster: UserClient, name: str) -> None:
     """Terminate run NAME immediately, without cleaning up. Prefer `tiphys stop`."""
     from tiphys.runs.resuming import stop
 
@@ -292,18 +294,16 @@ def terminate(cluster: Cluster, name: str) -> None:
     _remove_lost_steps(cluster, name)
 
 
-def _remove_lost_steps(cluster: Cluster, name: str) -> None:
+def _remove_lost_steps(cluster: UserClient, name: str) -> None:
     """Delete the run's pods on lost nodes, which Argo's signal cannot reach."""
-    from steps.core.errors import StepError
     from steps.orchestration.stuck.lost import confirm_and_remove, read_lost_steps
 
-    kube = cluster.step_client()
     suspects = []
     try:
-        suspects = [step for step in read_lost_steps(kube) if step.run == name]
+        suspects = [step for step in read_lost_steps(cluster) if step.run == name]
         for step in suspects:
             click.echo(f"Its node {step.node} is silent. Waiting up to a minute for it.", err=True)
-        for step in confirm_and_remove(kube, suspects):
+        for step in confirm_and_remove(cluster, suspects):
             click.echo(f"Deleted the pod {step.pod}, because its node is lost.", err=True)
     except StepError as error:
         if suspects:
@@ -316,7 +316,7 @@ def _remove_lost_steps(cluster: Cluster, name: str) -> None:
 @click.option("--step", help="Show only this step.")
 @click.option("--raw", is_flag=True, help="Print the original JSON lines.")
 @cluster_options
-def logs(cluster: Cluster, name: str, following: bool, step: str | None, raw: bool) -> None:
+def logs(cluster: UserClient, name: str, following: bool, step: str | None, raw: bool) -> None:
     """Show the logs of run NAME."""
     from tiphys.runs.log_lines import readable
     from tiphys.runs.logs import follow_logs, print_logs
@@ -341,7 +341,7 @@ def logs(cluster: Cluster, name: str, following: bool, step: str | None, raw: bo
 @endpoint_option
 @cluster_options
 def report(
-    cluster: Cluster,
+    cluster: UserClient,
     name: str,
     out: Path | None,
     as_json: bool,
@@ -379,7 +379,7 @@ def report(
 
 
 def _download_report(
-    cluster: Cluster, name: str, folder: Path, endpoint: str | None
+    cluster: UserClient, name: str, folder: Path, endpoint: str | None
 ) -> tuple[Object | None, list[Path]]:
     """Return a run and the files of its report. The run is None if its Workflow has expired or was deleted."""
     from tiphys.runs.reports import fetch, fetch_stored
@@ -389,8 +389,8 @@ def _download_report(
     except NotFound as missing:
         try:
             files = fetch_stored(cluster, name, folder, endpoint)
-        except ToolError as error:
-            raise NotFound(f"{missing.message}. A stored report could not be fetched: {error.message}") from error
+        except StepError as error:
+            raise NotFound(f"{missing}. A stored report could not be fetched: {error}") from error
         if not files:
             raise
         click.echo(f"The Workflow {name} no longer exists. This report is from the bucket.", err=True)
@@ -420,7 +420,7 @@ def _parse_parameters(pairs: Iterable[str]) -> dict[str, str]:
     return values
 
 
-def _find_schedule(cluster: Cluster, requested: str | None) -> Object | None:
+def _find_schedule(cluster: UserClient, requested: str | None) -> Object | None:
     """Return the requested CronWorkflow, or None if the request names a template.
 
     `cronwf/NAME` always selects a CronWorkflow. A plain NAME selects one only if no template has that name.
@@ -442,20 +442,20 @@ def _find_schedule(cluster: Cluster, requested: str | None) -> Object | None:
             raise missing from None
 
 
-def checked_values(cluster: Cluster, template: str, pairs: Sequence[str]) -> dict[str, str]:
+def checked_values(cluster: UserClient, template: str, pairs: Sequence[str]) -> dict[str, str]:
     """Check NAME=VALUE pairs as `tiphys submit` does, and return the values by name."""
     return _check_parameters(cluster, template, tuple(pairs))[1]
 
 
 def _check_parameters(
-    cluster: Cluster, template: str | None, pairs: Iterable[str], schedule: Object | None = None
+    cluster: UserClient, template: str | None, pairs: Iterable[str], schedule: Object | None = None
 ) -> tuple[str, dict[str, str], dict[str, Parameter]]:
     """Validate the parameters, and return the template name, the parameter values and their validation rules."""
     from tiphys.argo.rules import rules_by_parameter
 
     values = _parse_parameters(pairs)
     if template is None:
-        names = sorted(item["metadata"]["name"] for item in cluster.list("workflowtemplates") if not is_internal(item))
+        names = sorted(item["metadata"]["name"] for item in cluster.all("workflowtemplates") if not is_internal(item))
         raise ToolError(f"specify a runbook: {', '.join(names) or 'there are none'}. `tiphys runbooks` describes them")
     if schedule is not None:
         template = str(schedule["metadata"]["name"])
@@ -468,7 +468,7 @@ def _check_parameters(
     return template, values, rules
 
 
-def _scheduled_spec(cluster: Cluster, schedule: Object) -> Object:
+def _scheduled_spec(cluster: UserClient, schedule: Object) -> Object:
     """Return the spec that a CronWorkflow runs, resolving a template reference and merging the parameters."""
     spec: Object = schedule["spec"]["workflowSpec"]
     reference = spec.get("workflowTemplateRef")
@@ -489,7 +489,7 @@ def _print_object(run: Object, output: str | None, sentence: str) -> None:
 
 
 def _follow(
-    cluster: Cluster,
+    cluster: UserClient,
     name: str,
     timeout: float | None,
     output: str | None,
@@ -541,7 +541,7 @@ def _print_summary(run: Object, leave_out: Sequence[str] = (), verbose: bool = T
         console.print(line)
 
 
-def _wait_for_creation(cluster: Cluster, name: str, seconds: float = 30.0) -> Object:
+def _wait_for_creation(cluster: UserClient, name: str, seconds: float = 30.0) -> Object:
     """Wait until an accepted webhook call has created its run, and return the run."""
     from tiphys.runs.following import LETTER_SECONDS, POLL_SECONDS
     from tiphys.runs.undelivered import require_no_letter

@@ -13,6 +13,7 @@ from typing import Any
 
 import click
 
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.port_forward import LOOPBACK, forward
 from steps.clients.mysql.connection import SERVER_PORT, Credentials
@@ -21,19 +22,19 @@ from steps.cluster.health.stalls.cures import Cures
 from steps.cluster.health.stalls.findings import judge_sessions, judge_shortages
 from steps.cluster.health.stalls.screen import screen
 from steps.cluster.health.stalls.waits import find_pileups
-from steps.cluster.model.client import CLUSTER_LABEL, NO_REPLICA
-from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.cluster.model.resource import Cluster
 from steps.cluster.state.activity.model import MemberActivity, Session
 from steps.cluster.state.activity.read import PodAddress, activity_session, query_activity, within_limit
 from steps.core import advice
+from steps.core.errors import StepError
 from steps.core.terminal import standard_streams, unescaped
 from steps.core.text import wrapped
 from steps.core.threads import map_in_threads
-from tiphys.clients.cluster import Cluster, safe
 from tiphys.clients.mysql_login import forwarded_root_login
+from tiphys.clients.user import UserClient, safe
 from tiphys.commands import completion
 from tiphys.commands.runs import cluster_options
-from tiphys.errors import Forbidden, NotFound, ToolError
+from tiphys.errors import ToolError
 
 WATCH_SECONDS = 2
 _SESSION_KEYS = (
@@ -50,13 +51,13 @@ _SESSION_KEYS = (
 @click.option("--json", "as_json", is_flag=True, help="Print JSON, with --watch one line for each reading.")
 @click.option("--show-values", is_flag=True, help="Show statements with their values, which may be confidential.")
 @cluster_options
-def sessions(cluster: Cluster, name: str, watch: bool, as_json: bool, show_values: bool) -> None:
+def sessions(cluster: UserClient, name: str, watch: bool, as_json: bool, show_values: bool) -> None:
     """Show who blocks whom, the oldest transactions and the connections.
 
     It reads all members and changes nothing. If the cluster has a stall, it ends with the command that cures it.
     """
     try:
-        resource = InnoDBCluster(cluster.get("innodbclusters", safe(name, "cluster")))
+        resource = Cluster(cluster.get("innodbclusters", safe(name, "cluster")))
     except NotFound as error:
         message = f"Namespace {cluster.namespace} has no cluster {name!r:.70}. `tiphys clusters -A` lists all."
         raise NotFound(message) from error
@@ -64,7 +65,7 @@ def sessions(cluster: Cluster, name: str, watch: bool, as_json: bool, show_value
     cures = Cures(name, cluster.namespace)
 
     def show() -> list[MemberActivity]:
-        pods = sorted(map(name_of, cluster.list("pods", f"{CLUSTER_LABEL}={name},component=mysqld,{NO_REPLICA}")))
+        pods = sorted(map(name_of, cluster.servers(name)))
         members = map_in_threads(lambda pod: _read(cluster, pod, credentials, show_values), pods)
         findings = [*judge_sessions(members, cures), *judge_shortages(members, cures)]
         findings.sort(key=lambda each: each.severity != CRITICAL)
@@ -87,7 +88,7 @@ def sessions(cluster: Cluster, name: str, watch: bool, as_json: bool, show_value
         raise ToolError(f"No member of {name} could be read.")
 
 
-def _read(api: Cluster, pod: str, credentials: Credentials, show_values: bool) -> MemberActivity:
+def _read(api: UserClient, pod: str, credentials: Credentials, show_values: bool) -> MemberActivity:
     def read() -> MemberActivity:
         with (
             forward(api, pod, SERVER_PORT) as port,
@@ -99,8 +100,8 @@ def _read(api: Cluster, pod: str, credentials: Credentials, show_values: bool) -
         return within_limit(pod, read)
     except Forbidden:
         raise
-    except ToolError as error:
-        return MemberActivity(pod=pod, error=error.message)
+    except StepError as error:
+        return MemberActivity(pod=pod, error=str(error))
 
 
 def _next(members: Sequence[MemberActivity], findings: Sequence[Finding], cures: Cures) -> list[advice.Advice]:

@@ -6,7 +6,7 @@ import json
 
 import click
 
-from tiphys.clients.cluster import Cluster
+from tiphys.clients.user import UserClient
 from tiphys.commands.runs import cluster_options
 
 PART_OF = "app.kubernetes.io/part-of=tiphys"
@@ -17,7 +17,7 @@ PART_OF = "app.kubernetes.io/part-of=tiphys"
 @click.option("--forget", metavar="NAME", multiple=True, help="Delete event NAME from the list, or `all` events.")
 @click.option("-o", "output", type=click.Choice(["json"]), help="Print JSON.")
 @cluster_options
-def undelivered(cluster: Cluster, forget: tuple[str, ...], output: str | None) -> None:
+def undelivered(cluster: UserClient, forget: tuple[str, ...], output: str | None) -> None:
     """List accepted events that did not start a run.
 
     An invalid event is shown with the reason for its rejection. A valid one is shown with the command that starts its
@@ -37,7 +37,7 @@ def undelivered(cluster: Cluster, forget: tuple[str, ...], output: str | None) -
         if not letters:
             click.echo("There are no undelivered events, so nothing was deleted.")
         return
-    if not letters and not cluster.list("workflowtemplates", PART_OF):
+    if not letters and not cluster.all("workflowtemplates", PART_OF):
         raise click.ClickException(
             f"namespace {cluster.namespace} has no Tiphys templates; select another namespace with -n"
         )

@@ -13,7 +13,7 @@ from tiphys.commands.install_options import installation_options, refuse_other_o
 from tiphys.errors import ToolError
 
 if TYPE_CHECKING:
-    from tiphys.clients.objects import Kube
+    from tiphys.clients.objects import ObjectClient
 
 CLEAR = "\r\033[K"
 
@@ -29,7 +29,7 @@ CLEAR = "\r\033[K"
 @click.option("--only-node-permissions", is_flag=True, help="Revoke the node permissions, and remove nothing else.")
 @installation_options
 def uninstall(  # noqa: C901
-    kube: Kube,
+    kube: ObjectClient,
     dry_run: bool,
     yes: bool,
     keep_secrets: bool,
@@ -84,7 +84,7 @@ def uninstall(  # noqa: C901
     click.echo(f"Removed {summary}. The namespace stays.")
 
 
-def _revoke(kube: Kube, *, dry_run: bool, force: bool) -> None:
+def _revoke(kube: ObjectClient, *, dry_run: bool, force: bool) -> None:
     from tiphys.clients.objects import display_name
     from tiphys.install import node_permissions, remove
 
@@ -109,7 +109,7 @@ def _revoke(kube: Kube, *, dry_run: bool, force: bool) -> None:
         )
     for item in grant.objects:
         if not dry_run:
-            kube.delete(item)
+            kube.delete_object(item)
         click.echo(f"{'would be removed:' if dry_run else 'removed  '} {display_name(item)}")
 
 

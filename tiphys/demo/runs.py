@@ -13,12 +13,14 @@ from typing import Any
 from urllib3.exceptions import HTTPError
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import NotFound, Unreachable
 from steps.clients.kube.workflows import OVER, outputs_of
+from steps.core.errors import StepError
 from steps.core.polling import poll
 from tiphys.argo.arguments import workflow
 from tiphys.argo.nodes import phase_of, rows, waits_for
-from tiphys.clients.cluster import Address, Cluster
-from tiphys.errors import NotFound, ToolError, Unreachable
+from tiphys.clients.user import Address, UserClient
+from tiphys.errors import ToolError
 from tiphys.local.platform.access import WEBHOOK_KEY, WEBHOOK_SECRET
 from tiphys.local.process.settings import Settings
 from tiphys.runs.following import FAILED, OUTAGE_SECONDS
@@ -34,7 +36,7 @@ class Runs:
     """Starts runs on the local platform, regardless of KUBECONFIG."""
 
     def __init__(self, settings: Settings):
-        self._cluster = Cluster(Address(settings.kubeconfig, settings, None))
+        self._cluster = UserClient(Address(settings.kubeconfig, settings, None))
         self._webhooks = f"http://127.0.0.1:{settings.webhook_port}"
 
     def submit(self, template: str, values: dict[str, str]) -> dict[str, str]:
@@ -79,7 +81,7 @@ class Runs:
         try:
             return self._poll(name, watch)
         except (KeyboardInterrupt, SystemExit):
-            with suppress(ToolError):
+            with suppress(StepError):
                 stop(self._cluster, name, "Stop")
                 self._poll(name, None)
             raise
@@ -109,7 +111,7 @@ class Runs:
         events = []
         for row in rows(run):
             if row.pod and row.phase == "Running":
-                with suppress(ToolError, HTTPError, OSError):  # A starting or deleted pod has no log to read.
+                with suppress(StepError, HTTPError, OSError):  # A starting or deleted pod has no log to read.
                     for line in self._cluster.pod_log(row.pod, tail=20):
                         with suppress(ValueError, KeyError, TypeError):
                             events.append(json.loads(line)["event"])

@@ -9,9 +9,9 @@ from typing import Any
 import yaml
 
 from steps.clients.kube.api import Object
-from tiphys.clients.objects import Kube
+from steps.clients.kube.errors import Forbidden, NotFound
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.check_controllers import Controllers, watched_namespaces
-from tiphys.errors import Forbidden, NotFound
 
 DEFAULT_CONFIG_MAP = "workflow-controller-configmap"
 
@@ -56,7 +56,7 @@ class ArgoConfig:
         return namespace in watched
 
 
-def read_all(kube: Kube, controllers: Controllers) -> list[ArgoConfig]:
+def read_all(kube: ObjectClient, controllers: Controllers) -> list[ArgoConfig]:
     """Return the configuration of each Argo controller, in the order of `controllers.workloads`."""
     return [_read(kube, workload, container) for workload, container in controllers.workloads]
 
@@ -83,12 +83,12 @@ def parse(data: Mapping[str, str]) -> Object:
     return values
 
 
-def _read(kube: Kube, workload: Object, container: Object) -> ArgoConfig:
+def _read(kube: ObjectClient, workload: Object, container: Object) -> ArgoConfig:
     name = _config_map_name(container)
     values: Object = {}
     problem = ""
     try:
-        values = parse(kube.get("configmaps", name, workload["metadata"]["namespace"]).get("data") or {})
+        values = parse(kube.within(workload["metadata"]["namespace"]).get("configmaps", name).get("data") or {})
     except Forbidden:
         problem = "you do not have permission to read it"
     except NotFound:

@@ -6,14 +6,14 @@ from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.config_maps import BinaryKeys, config_map_data
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.runbooks.dispatch_alerts import rules
 from steps.runbooks.dispatch_alerts.mapping import MAPPING, parse_settings
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.findings import OK, WARNING, Finding
-from tiphys.errors import Forbidden, NotFound
 
 
-def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
+def check(kube: ObjectClient, objects: list[Object]) -> Iterator[Finding]:
     """Validate the ConfigMap that maps alerts to runbooks.
 
     The manifests in `objects` define which runbooks and parameters the mapping may use. Yield nothing if the ConfigMap

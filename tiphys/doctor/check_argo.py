@@ -11,6 +11,7 @@ from contextlib import suppress
 import yaml
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.metadata import Meta
 from steps.cluster.model.labels import BINLOGS_LABEL
@@ -19,12 +20,11 @@ from steps.cluster.model.standby_role import role_of
 from steps.core.text import join_names
 from steps.orchestration.schedules.mirrors import with_mirror
 from tiphys.clients.declared import clusters_with_declared, declarations_of
-from tiphys.clients.objects import Kube, display_name
+from tiphys.clients.objects import ObjectClient, display_name
 from tiphys.doctor import argo_config
 from tiphys.doctor.argo_config import ArgoConfig
 from tiphys.doctor.check_controllers import Controllers
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
-from tiphys.errors import Forbidden, NotFound
 from tiphys.install import instance
 
 CONFIG, INSTANCE = "argo-config", "argo-instance-id"
@@ -83,7 +83,7 @@ The default is 10 s, and the lowest useful value is 1 s (Argo Workflows, workflo
 """
 
 
-def check(kube: Kube, configs: list[ArgoConfig], instance_id: str, *, seen_all: bool) -> Iterator[Finding]:
+def check(kube: ObjectClient, configs: list[ArgoConfig], instance_id: str, *, seen_all: bool) -> Iterator[Finding]:
     """Check the configuration of the Argo controller that would run the workflows.
 
     Yield a finding for each problem, or a single OK finding if there are no problems.
@@ -158,7 +158,7 @@ def _settings(config: ArgoConfig) -> Iterator[Finding]:
         yield Finding("argo-ttl", WARNING, text, _fix(config, f"raise it to at least {SHORT_TTL_SECONDS}"))
 
 
-def _parallelism(kube: Kube, config: ArgoConfig) -> Iterator[Finding]:
+def _parallelism(kube: ObjectClient, config: ArgoConfig) -> Iterator[Finding]:
     limits = {name: str(config.get(name)) for name in ("parallelism", "namespaceParallelism")}
     with suppress(Forbidden, NotFound):
         labels = Meta(kube.call("GET", f"/api/v1/namespaces/{kube.namespace}")).labels
@@ -214,7 +214,7 @@ def requeue_time(controllers: Controllers) -> Iterator[Finding]:
         yield Finding("requeue-time", OK, text, fix)
 
 
-def bus_version(kube: Kube, controllers: Controllers, objects: list[Object]) -> Iterator[Finding]:
+def bus_version(kube: ObjectClient, controllers: Controllers, objects: list[Object]) -> Iterator[Finding]:
     """Yield an error if Argo Events does not support the JetStream version of the EventBus.
 
     Yield nothing if the settings of the Argo Events controller cannot be read.
@@ -231,14 +231,14 @@ def bus_version(kube: Kube, controllers: Controllers, objects: list[Object]) -> 
             yield Finding(BUS_VERSION, ERROR, text, fix)
 
 
-def _bus_versions(kube: Kube, workload: Object) -> list[str]:
+def _bus_versions(kube: ObjectClient, workload: Object) -> list[str]:
     """Return the JetStream versions in a controller's settings, or an empty list if they cannot be read."""
     namespace = workload["metadata"]["namespace"]
     for volume in workload["spec"]["template"]["spec"].get("volumes") or []:
         if not (name := (volume.get("configMap") or {}).get("name")):
             continue
         try:
-            data = kube.get("configmaps", name, namespace).get("data") or {}
+            data = kube.within(namespace).get("configmaps", name).get("data") or {}
             settings = yaml.safe_load(data.get(_EVENTS_SETTINGS, ""))
             return [str(entry["version"]) for entry in settings["eventBus"]["jetstream"]["versions"]]
         except (Forbidden, NotFound, yaml.YAMLError, KeyError, TypeError):

@@ -9,16 +9,16 @@ from steps.backups.key_policy import SECRET, SOURCES, requires_encryption
 from steps.clients.kube.api import Object
 from steps.cluster.model.labels import BACKUPS_LABEL
 from steps.core.documents import lookup
+from steps.core.errors import StepError
 from tiphys.clients.declared import clusters_with_declared
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.findings import ERROR, OK, Finding
-from tiphys.errors import ToolError
 
 _ANNOTATIONS = ("tiphys.dev/backup", "tiphys.dev/weekly-backup")
 _PHYSICAL = re.compile(r"""\bmethod=["']?physical\b""", re.IGNORECASE)
 
 
-def check(kube: Kube) -> Iterator[Finding]:
+def check(kube: ObjectClient) -> Iterator[Finding]:
     """Check that the backup key exists if any cluster schedules physical backups, or if encryption is required.
 
     Yield nothing if a CRD or a permission is missing, because other checks report that.
@@ -30,8 +30,8 @@ def check(kube: Kube) -> Iterator[Finding]:
         is_required = requires_encryption({name: _value(kube, *source) for name, source in SOURCES.items()})
         if is_required:
             users = "all backups and binlogs"
-        secret = kube.find(wanted) if users else None
-    except ToolError:
+        secret = kube.find_object(wanted) if users else None
+    except StepError:
         return
     if secret and (secret.get("data") or {}).get("key"):
         yield Finding("backup key", OK, f"Secret {SECRET} has a key for {users}")
@@ -46,8 +46,8 @@ def check(kube: Kube) -> Iterator[Finding]:
         yield Finding("backup key", ERROR, f"{users} need a key in Secret {SECRET}", command)
 
 
-def _value(kube: Kube, config_map: str, key: str) -> str:
-    found = kube.find({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": config_map}})
+def _value(kube: ObjectClient, config_map: str, key: str) -> str:
+    found = kube.find_object({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": config_map}})
     return lookup(found, "data", key) or ""
 
 

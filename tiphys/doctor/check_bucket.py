@@ -14,11 +14,10 @@ from steps.clients.s3.inventory import delete_objects, list_page, list_uploads
 from steps.clients.s3.settings import CONFIG_MAP, Settings
 from steps.clients.s3.upload import Upload
 from steps.core.errors import StepError, Temporary
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.clients.s3 import open_bucket
 from tiphys.doctor.check_s3 import settings_to_check
 from tiphys.doctor.findings import ERROR, OK, Finding
-from tiphys.errors import ToolError
 from tiphys.install.credentials import S3
 
 CHECK = "s3-requests"
@@ -31,9 +30,9 @@ _WRITE_SETTINGS = {
 }
 
 
-def check(kube: Kube, s3: S3 | None) -> Iterator[Finding]:
+def check(kube: ObjectClient, s3: S3 | None) -> Iterator[Finding]:
     """Yield nothing if the bucket cannot be opened, because the check `s3` reports that."""
-    with suppress(ToolError):
+    with suppress(StepError):
         yield from exercise(settings_to_check(kube, s3))
 
 
@@ -87,7 +86,7 @@ def _working_setting(settings: Settings, folder: str) -> tuple[str, ...]:
         if write.pop(argument, None):
             trials[f"correct or remove {name}"] = replace(settings, write=dict(write))
     for number, (cure, trial) in enumerate(trials.items()):
-        with suppress(ToolError), open_bucket(trial) as bucket:
+        with suppress(StepError), open_bucket(trial) as bucket:
             _write(bucket, f"{folder}{number}/")
             return (f"{cure} in ConfigMap {CONFIG_MAP}",)
     return ()

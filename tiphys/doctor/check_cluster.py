@@ -9,16 +9,16 @@ from contextlib import suppress
 from steps.clients.kube import installation
 from steps.clients.kube.api import Object
 from steps.clients.kube.config_maps import config_map_data
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.metadata import Meta
 from steps.clients.s3.settings import CONFIG_MAP
 from steps.cluster.model.spec.profiles import DEFAULT, PROFILES, parse_profile
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters
-from tiphys.clients.objects import Kube, UnknownKind
+from tiphys.clients.objects import ObjectClient, UnknownKind
 from tiphys.doctor.check_controllers import Controllers
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
-from tiphys.errors import Forbidden, NotFound
 from tiphys.install import applyset, existing, upstream
 from tiphys.install.bus import restart_commands
 from tiphys.install.ready import unready
@@ -29,7 +29,7 @@ DEFAULT_CLASS = "storageclass.kubernetes.io/is-default-class"
 ENFORCE = "pod-security.kubernetes.io/enforce"
 
 
-def kubernetes(kube: Kube) -> Finding:
+def kubernetes(kube: ObjectClient) -> Finding:
     installed = str(kube.call("GET", "/version").get("gitVersion", ""))
     number = upstream.parsed(installed)
     if number and number[:2] < upstream.KUBERNETES_OLDEST:
@@ -38,7 +38,7 @@ def kubernetes(kube: Kube) -> Finding:
     return Finding("kubernetes", OK, f"{installed} at {kube.host}")
 
 
-def kinds(kube: Kube, part: Upstream) -> Finding:
+def kinds(kube: ObjectClient, part: Upstream) -> Finding:
     """Check that a dependency's CRDs are installed."""
     existing = {resource.kind for resource in kube.resources_of(part.api)}
     missing = [kind for kind in part.kinds if kind not in existing]
@@ -50,7 +50,7 @@ def kinds(kube: Kube, part: Upstream) -> Finding:
     return Finding(name, OK, f"{part.name}: {', '.join(part.kinds)} in {part.api}")
 
 
-def storage_class(kube: Kube) -> Finding:
+def storage_class(kube: ObjectClient) -> Finding:
     """Check that MySQL's volumes have a storage class: that of the default profile, or the default one."""
     if kube.where.platform is not None:
         return Finding("storage-class", OK, "not needed on the local platform")
@@ -59,7 +59,7 @@ def storage_class(kube: Kube) -> Finding:
         kubectl(f"annotate storageclass NAME {DEFAULT_CLASS}=true"),
     )
     try:
-        listed = kube.all(kube.resource("storage.k8s.io/v1", "StorageClass"))
+        listed = kube.objects_of(kube.resource("storage.k8s.io/v1", "StorageClass"))
     except (Forbidden, UnknownKind):
         return Finding("storage-class", WARNING, "you do not have permission to list storage classes")
     if finding := _class_of_default_profile(kube, [item["metadata"]["name"] for item in listed]):
@@ -72,7 +72,7 @@ def storage_class(kube: Kube) -> Finding:
     return Finding("storage-class", ERROR, text, fix)
 
 
-def _class_of_default_profile(kube: Kube, classes: list[str]) -> Finding | None:
+def _class_of_default_profile(kube: ObjectClient, classes: list[str]) -> Finding | None:
     fix = ("correct the profile:", f"kubectl -n {kube.namespace} edit configmap {PROFILES}")
     try:
         text = config_map_data(existing.find(kube, "v1", "ConfigMap", PROFILES), [DEFAULT]).get(DEFAULT)
@@ -88,13 +88,13 @@ def _class_of_default_profile(kube: Kube, classes: list[str]) -> Finding | None:
     return Finding("storage-class", ERROR, f"the default profile names {name}, which does not exist", fix)
 
 
-def namespace(kube: Kube, operator: Controllers, *, with_bus: bool = True) -> Iterator[Finding]:
+def namespace(kube: ObjectClient, operator: Controllers, *, with_bus: bool = True) -> Iterator[Finding]:
     """Check the namespace's Pod Security level, its installed Tiphys version, and its event bus.
 
     `operator` is the result of the search for the MySQL operator's controllers.
     """
     try:
-        live = kube.find({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": kube.namespace}})
+        live = kube.find_object({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": kube.namespace}})
     except Forbidden:
         yield Finding("namespace", WARNING, f"you do not have permission to read the namespace {kube.namespace}")
         return
@@ -122,10 +122,12 @@ def namespace(kube: Kube, operator: Controllers, *, with_bus: bool = True) -> It
         yield from event_bus(kube)
 
 
-def event_bus(kube: Kube, *, is_shared: bool = False) -> Iterator[Finding]:
+def event_bus(kube: ObjectClient, *, is_shared: bool = False) -> Iterator[Finding]:
     """Check the EventBus named `default`. A shared bus must already exist, because an install does not create it."""
     try:
-        bus = kube.find({"apiVersion": "argoproj.io/v1alpha1", "kind": "EventBus", "metadata": {"name": "default"}})
+        bus = kube.find_object(
+            {"apiVersion": "argoproj.io/v1alpha1", "kind": "EventBus", "metadata": {"name": "default"}}
+        )
     except UnknownKind:
         return
     except Forbidden:
@@ -167,7 +169,7 @@ def _survives_eviction(bus: Object) -> bool:
     return jetstream is None or jetstream.get("persistence") is not None
 
 
-def installation_id(kube: Kube) -> Iterator[Finding]:
+def installation_id(kube: ObjectClient) -> Iterator[Finding]:
     """Warn if the ID that marks this installation's backups depends on a bundle of certificates, as on OpenShift."""
     check = installation.SETTING
     try:

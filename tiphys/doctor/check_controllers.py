@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.metadata import Meta
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
-from tiphys.errors import Forbidden, NotFound
 from tiphys.install import upstream
 from tiphys.install.upstream import Upstream
 
@@ -44,7 +44,7 @@ class Controllers:
         return any(_image(container) == STAND_IN for _, container in self.workloads[:1])
 
 
-def find_controllers(kube: Kube, part: Upstream) -> Controllers:
+def find_controllers(kube: ObjectClient, part: Upstream) -> Controllers:
     """Find the workloads that run the controller of a dependency, such as Argo Events. The local platform has none."""
     if kube.where.platform is not None:
         return Controllers()
@@ -59,7 +59,7 @@ def find_controllers(kube: Kube, part: Upstream) -> Controllers:
     return Controllers(sorted(_controllers(part, listed), key=rank), namespaces)
 
 
-def check(kube: Kube, part: Upstream, found: Controllers) -> Finding:
+def check(kube: ObjectClient, part: Upstream, found: Controllers) -> Finding:
     """Check that a dependency's controller is running, has a supported version, and watches the namespace."""
     name = f"{part.check_prefix}-controller"
     if kube.where.platform is not None:
@@ -113,7 +113,7 @@ def _untested(part: Upstream, installed: upstream.Version | None) -> str:
     return f"; series after {part.version} are untested" if is_newer else ""
 
 
-def _workloads(kube: Kube, part: Upstream) -> tuple[list[Object], list[str]]:
+def _workloads(kube: ObjectClient, part: Upstream) -> tuple[list[Object], list[str]]:
     """Return all Deployments and StatefulSets, and the namespaces searched (empty if the search was cluster-wide)."""
     listed: list[Object] = []
     namespaces: set[str] = set()

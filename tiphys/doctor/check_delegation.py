@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 from steps.clients.kube.metadata import Meta
 from steps.cluster.model.people import APPROVED_BY, SUBMITTED_BY
-from tiphys.clients.objects import Kube
+from steps.core.errors import StepError
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
-from tiphys.errors import ToolError
 from tiphys.install import node_permissions, ownership, parts
 from tiphys.install.delegation.probe import is_in_force
 
@@ -19,13 +19,13 @@ _SESSION_NAME = re.compile(r"(botocore-session-[0-9]+|EKSGetTokenAuth)$")
 """The end of an IAM role's user name on EKS: new for each session with a profile, and shared with `--role-arn`."""
 
 
-def check(kube: Kube) -> Iterator[Finding]:
+def check(kube: ObjectClient) -> Iterator[Finding]:
     if kube.readable(f"{node_permissions.RBAC}/v1", "Role", labels=_SELECTOR):
         yield _probe(kube)
         yield from _unstable_names(kube)
 
 
-def _unstable_names(kube: Kube) -> Iterator[Finding]:
+def _unstable_names(kube: ObjectClient) -> Iterator[Finding]:
     """Warn if this user, or someone who submitted or approved a run, has the name of a session."""
     signatures = [kube.signature(SUBMITTED_BY)]
     signatures += [Meta(run).annotations for run in kube.readable(ownership.ARGO, "Workflow")]
@@ -36,11 +36,11 @@ def _unstable_names(kube: Kube) -> Iterator[Finding]:
         yield Finding("user-names", WARNING, text, fix)
 
 
-def _probe(kube: Kube) -> Finding:
+def _probe(kube: ObjectClient) -> Finding:
     try:
         if is_in_force(kube):
             return Finding(_CHECK, OK, "the admission policy is in force: it denied a dry run with a false name")
-    except ToolError as error:
-        return Finding(_CHECK, WARNING, f"the admission policy could not be tested: {error.message}")
+    except StepError as error:
+        return Finding(_CHECK, WARNING, f"the admission policy could not be tested: {error}")
     fix = ("delete their Roles, and then install again:", f"kubectl -n {kube.namespace} delete role -l {_SELECTOR}")
     return Finding(_CHECK, ERROR, "the admission policy is not in force, so delegates can read every Secret", fix)

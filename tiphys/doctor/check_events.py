@@ -8,17 +8,18 @@ from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.port_forward import LOOPBACK, forward
-from tiphys.clients.objects import Kube
+from steps.core.errors import StepError
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.findings import WARNING, Finding
-from tiphys.errors import Forbidden, NotFound, ToolError
 from tiphys.runs.undelivered import dead_letters
 
 MONITORING_PORT = 8222
 
 
-def check(kube: Kube) -> Iterator[Finding]:
+def check(kube: ObjectClient) -> Iterator[Finding]:
     """Yield a warning if any accepted event failed to start a run."""
     try:
         letters = dead_letters(kube, kube.namespace)
@@ -30,14 +31,14 @@ def check(kube: Kube) -> Iterator[Finding]:
         yield Finding("undelivered", WARNING, text, (f"to list them: tiphys undelivered -n {kube.namespace}",))
 
 
-def pods(kube: Kube) -> Iterator[Finding]:
+def pods(kube: ObjectClient) -> Iterator[Finding]:
     """Yield a warning if a pod of the bus, or else of its clients, keeps crashing.
 
     Argo Events reports its objects as ready as soon as it has created their workloads.
     """
     for label in ("eventbus-name", "eventsource-name", "sensor-name"):
         try:
-            crashing = [name_of(pod) for pod in kube.list("pods", label) if _is_crashing(pod)]
+            crashing = [name_of(pod) for pod in kube.all("pods", label) if _is_crashing(pod)]
         except (Forbidden, NotFound):
             return
         if crashing:
@@ -54,7 +55,7 @@ def _is_crashing(pod: Object) -> bool:
     return any(status.get("restartCount") and not status.get("ready") for status in statuses)
 
 
-def streams(kube: Kube) -> Iterator[Finding]:
+def streams(kube: ObjectClient) -> Iterator[Finding]:
     """Yield a warning if an in-memory event bus has restarted since the EventSource or Sensor pods started.
 
     An in-memory bus loses its streams when its pod is replaced. EventSource and Sensor pods create the streams at
@@ -62,8 +63,8 @@ def streams(kube: Kube) -> Iterator[Finding]:
     pkg/eventbus/jetstream/sensor/trigger_conn.go).
     """
     try:
-        buses = kube.list("pods", "eventbus-name")
-        clients = [*kube.list("pods", "eventsource-name"), *kube.list("pods", "sensor-name")]
+        buses = kube.all("pods", "eventbus-name")
+        clients = [*kube.all("pods", "eventsource-name"), *kube.all("pods", "sensor-name")]
     except (Forbidden, NotFound):
         return
     if not buses or not all(any("emptyDir" in item for item in _stream_volumes(bus)) for bus in buses):
@@ -81,10 +82,10 @@ def streams(kube: Kube) -> Iterator[Finding]:
         )
 
 
-def stream_limit(kube: Kube) -> Iterator[Finding]:
+def stream_limit(kube: ObjectClient) -> Iterator[Finding]:
     """Yield a warning if the bus's stream can fill its volume. The EventBus shows only the limit of a new stream."""
     with (
-        suppress(ToolError, OSError, HTTPException, ValueError),
+        suppress(StepError, OSError, HTTPException, ValueError),
         forward(kube, "eventbus-default-js-0", MONITORING_PORT) as port,
         closing(HTTPConnection(LOOPBACK, port, timeout=5)) as connection,
     ):

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
-from tiphys.clients.objects import Kube
+from steps.clients.kube.errors import Forbidden, NotFound
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.findings import OK, WARNING, Finding
-from tiphys.errors import Forbidden, NotFound
 from tiphys.install.images import pull_secrets
 
 KEY = ".dockerconfigjson"
 
 
-def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
+def check(kube: ObjectClient, objects: list[Object]) -> Iterator[Finding]:
     """Check each image pull Secret that the ServiceAccounts in `objects` refer to."""
     for name in sorted(pull_secrets(objects)):
         fix = (

@@ -4,30 +4,30 @@ from collections.abc import Iterator, Mapping
 
 from steps.clients.s3.object_lock import default_retention
 from steps.cluster.model.policy.mirror import declared_mirror
+from steps.core.errors import StepError
 from steps.orchestration.schedules.mirrors import with_mirror
 from tiphys.clients.declared import clusters_with_declared, declarations_of
 from tiphys.clients.location import location_of, open_location
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.findings import OK, WARNING, Finding
-from tiphys.errors import ToolError
 
 CHECK = "mirror"
 
 
-def check(kube: Kube) -> Iterator[Finding]:
+def check(kube: ObjectClient) -> Iterator[Finding]:
     """Yield nothing if a CRD or a permission is missing, because other checks report that."""
     try:
         clusters = with_mirror(declarations_of(kube), clusters_with_declared(kube), kube.namespace)
-    except ToolError:
+    except StepError:
         return
     for cluster in clusters:
         try:
             yield _check_buckets(kube, cluster.name, declared_mirror(cluster.annotations))
-        except ToolError as error:
-            yield Finding(CHECK, WARNING, f"the mirror of {cluster.name} was not checked: {error.message}")
+        except StepError as error:
+            yield Finding(CHECK, WARNING, f"the mirror of {cluster.name} was not checked: {error}")
 
 
-def _check_buckets(kube: Kube, cluster: str, mirror: Mapping[str, str]) -> Finding:
+def _check_buckets(kube: ObjectClient, cluster: str, mirror: Mapping[str, str]) -> Finding:
     with (
         open_location(kube, location_of(kube, mirror.get("from-bucket"), None)),
         open_location(kube, location_of(kube, mirror.get("to-bucket"), None)) as copy,

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import Any
 
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.metadata import Meta
 from steps.cluster.model.policy.settings import SETTINGS
 from steps.orchestration.notify import senders, settings, state
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.findings import OK, WARNING, Finding
-from tiphys.errors import Forbidden, NotFound
 
 CHECK = "notifications"
 
 
-def check(kube: Kube) -> Finding:
+def check(kube: ObjectClient) -> Finding:
     """Report the notification destinations, any invalid lines in their settings, and any undelivered messages."""
 
     def read(resource: str, name: str) -> dict[str, Any]:

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
-from tiphys.clients.objects import Kube, UnknownKind
+from steps.clients.kube.errors import Forbidden
+from tiphys.clients.objects import ObjectClient, UnknownKind
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
-from tiphys.errors import Forbidden
 from tiphys.install.pack import certificates
 
 
-def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
+def check(kube: ObjectClient, objects: list[Object]) -> Iterator[Finding]:
     """Yield a finding for each requirement of the EventBus, TLS and Ingress objects."""
     for manifest in objects:
-        local = kube.in_namespace(manifest["metadata"].get("namespace", ""))
+        local = kube.within(manifest["metadata"].get("namespace", ""))
         if manifest["kind"] == "EventBus" and (replicas := manifest["spec"]["jetstream"].get("replicas", 1)) > 1:
             yield _nodes(kube, int(replicas))
         for name in sorted(certificates(manifest)):
@@ -23,9 +23,9 @@ def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
             yield from _ingress(local, manifest)
 
 
-def _nodes(kube: Kube, replicas: int) -> Finding:
+def _nodes(kube: ObjectClient, replicas: int) -> Finding:
     try:
-        nodes = kube.all(kube.resource("v1", "Node"))
+        nodes = kube.objects_of(kube.resource("v1", "Node"))
     except Forbidden:
         return Finding(
             "nodes", WARNING, f"the event bus needs {replicas} nodes, but you do not have permission to list nodes"
@@ -36,10 +36,10 @@ def _nodes(kube: Kube, replicas: int) -> Finding:
     return Finding("nodes", OK, f"{len(nodes)}, for {replicas} replicas of the event bus")
 
 
-def _ingress(kube: Kube, ingress: Object) -> Iterator[Finding]:
+def _ingress(kube: ObjectClient, ingress: Object) -> Iterator[Finding]:
     class_name = ingress["spec"]["ingressClassName"]
     try:
-        listed = kube.all(kube.resource("networking.k8s.io/v1", "IngressClass"))
+        listed = kube.objects_of(kube.resource("networking.k8s.io/v1", "IngressClass"))
     except (Forbidden, UnknownKind):
         yield Finding("ingress-class", WARNING, f"you do not have permission to check for ingress class {class_name}")
         return
@@ -54,8 +54,8 @@ def _ingress(kube: Kube, ingress: Object) -> Iterator[Finding]:
             yield from _certificate(kube, name, ", ".join(tls["hosts"]), WARNING)
 
 
-def _certificate(kube: Kube, name: str, user: str, level: str) -> Iterator[Finding]:
-    if kube.find(_secret(name)) is None:
+def _certificate(kube: ObjectClient, name: str, user: str, level: str) -> Iterator[Finding]:
+    if kube.find_object(_secret(name)) is None:
         text = f"no Secret {name} in {kube.namespace} with the certificate for {user}"
         fix = f"kubectl -n {kube.namespace} create secret tls {name} --cert FILE --key FILE"
         yield Finding("certificate", level, text, (fix, "or have cert-manager create it (docs/install.md)"))

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from steps.clients.kube.api import Object
-from tiphys.clients.objects import Kube
+from steps.clients.kube.errors import Forbidden
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor import check_step_image
 from tiphys.doctor.findings import ERROR, OK, Finding
-from tiphys.errors import Forbidden
 from tiphys.install import artifacts, existing, node_permissions
 from tiphys.install.existing import Existing
 
@@ -22,7 +22,7 @@ _HELM_VALUES = {
 """The Helm chart values that fix each failed check. Helm users are shown these instead of `tiphys install` options."""
 
 
-def check(kube: Kube, found: Existing, *, events: bool) -> Iterator[Finding]:
+def check(kube: ObjectClient, found: Existing, *, events: bool) -> Iterator[Finding]:
     """Yield findings for an existing installation. A part that is not installed is not a problem."""
     if not found.is_installed:
         return
@@ -37,12 +37,12 @@ def check(kube: Kube, found: Existing, *, events: bool) -> Iterator[Finding]:
     yield from repository(kube, found.objects)
 
 
-def repository(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
+def repository(kube: ObjectClient, objects: list[Object]) -> Iterator[Finding]:
     """Yield an error if the templates refer to the Tiphys artifact repository and it does not exist."""
     if not existing.uses_own_repository(objects):
         return
     try:
-        live = kube.find({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": artifacts.CONFIG_MAP}})
+        live = kube.find_object({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": artifacts.CONFIG_MAP}})
     except Forbidden:
         return
     if artifacts.KEY not in ((live or {}).get("data") or {}):
@@ -62,13 +62,13 @@ def for_helm(finding: Finding) -> Finding:
     return replace(finding, fix=(*kept, f"set {_HELM_VALUES[finding.check]} in the chart's values (docs/helm.md)"))
 
 
-def installed_accounts(kube: Kube) -> list[Object]:
+def installed_accounts(kube: ObjectClient) -> list[Object]:
     """Return a list with the steps' ServiceAccount, `tiphys-runbooks`, or an empty list if it is missing."""
     account = existing.find(kube, "v1", "ServiceAccount", "tiphys-runbooks")
     return [account] if account else []
 
 
-def _node_permissions(kube: Kube, grant: node_permissions.Grant) -> Finding:
+def _node_permissions(kube: ObjectClient, grant: node_permissions.Grant) -> Finding:
     name = "node-permissions"
     if grant.exists:
         return Finding(name, OK, "granted")

@@ -9,10 +9,11 @@ from contextlib import suppress
 import yaml
 
 from steps.clients.kube.api import Object
-from tiphys.clients.objects import Kube
+from steps.clients.kube.errors import Forbidden, NotFound
+from steps.core.errors import StepError
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor import check_step_image
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
-from tiphys.errors import Forbidden, NotFound, ToolError
 
 CHECK = "quota"
 _REFUSAL = re.compile(
@@ -24,12 +25,12 @@ _REFUSAL = re.compile(
 _BUS_CONTAINERS = ("containerTemplate", "reloaderContainerTemplate", "metricsContainerTemplate")
 
 
-def installed_events(kube: Kube) -> list[Object]:
+def installed_events(kube: ObjectClient) -> list[Object]:
     """Return the Tiphys EventBus and EventSources in the namespace, if there are any."""
     return kube.readable("argoproj.io/v1alpha1", "EventBus", "EventSource", labels="app.kubernetes.io/part-of=tiphys")
 
 
-def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
+def check(kube: ObjectClient, objects: list[Object]) -> Iterator[Finding]:
     """Try one pod of each size that `objects` would start. Yield nothing if the namespace has no quota or limits."""
     root, names = f"/api/v1/namespaces/{kube.namespace}", []
     for plural in ("resourcequotas", "limitranges"):
@@ -45,9 +46,9 @@ def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
     for owner, resources in sizes.values():
         try:
             kube.call("POST", f"{root}/pods", _pod(image, resources), query={"dryRun": "All"})
-        except ToolError as error:
-            if not (match := _REFUSAL.search(error.message)):
-                yield Finding(CHECK, WARNING, f"{', '.join(names)} could not be checked: {error.message}")
+        except StepError as error:
+            if not (match := _REFUSAL.search(str(error))):
+                yield Finding(CHECK, WARNING, f"{', '.join(names)} could not be checked: {error}")
                 return
             refusals.setdefault(match[0].startswith("exceeded quota"), f"{owner}: {match[0]}")
     show = f"kubectl -n {kube.namespace} describe resourcequota,limitrange"

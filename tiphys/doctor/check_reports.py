@@ -6,15 +6,16 @@ import secrets
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_page
 from steps.clients.s3.retry import ObjectNotFound, is_denied
 from steps.clients.s3.settings import CONFIG_MAP
 from steps.core.errors import StepError
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.clients.s3 import REPORTS_SECRET, bucket_of, reports_bucket, settings_from
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
-from tiphys.errors import Forbidden, NotFound, ToolError
+from tiphys.errors import ToolError
 from tiphys.install import existing
 from tiphys.install.report_encryption import SECRET_SETTING
 
@@ -23,17 +24,17 @@ _FOLDERS = {"backups": "backups/", "binlogs": "binlogs/", "temporary dumps": "ru
 _FIX = ("see docs/access.md#reports for the Secret and the bucket policy",)
 
 
-def artifact_secret(kube: Kube) -> Iterator[Finding]:
+def artifact_secret(kube: ObjectClient) -> Iterator[Finding]:
     """Yield an error if the Secret that Argo is to mount in the steps' pods does not exist."""
     settings = existing.find(kube, "v1", "ConfigMap", CONFIG_MAP) or {}
     name = (settings.get("data") or {}).get(SECRET_SETTING, "").strip()
     with suppress(Forbidden):
-        if name and not kube.find({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}}):
+        if name and not kube.find_object({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}}):
             text = f"{SECRET_SETTING} names the Secret {name}, which does not exist, so steps with reports cannot start"
             yield Finding(_CHECK, ERROR, text, _FIX, blocks=True)
 
 
-def check(kube: Kube) -> Iterator[Finding]:
+def check(kube: ObjectClient) -> Iterator[Finding]:
     """Warn if the key in `REPORTS_SECRET` does not work, or reaches more than reports."""
     try:
         values = kube.secret(REPORTS_SECRET)
@@ -46,8 +47,8 @@ def check(kube: Kube) -> Iterator[Finding]:
             raise ToolError("it has no accessKey")
         with reports_bucket(kube) as reports, bucket_of(kube) as stored:
             excess = list(_excess_rights(reports.root(reports.name), stored.own))
-    except ToolError as error:
-        yield Finding(_CHECK, WARNING, f"Secret {REPORTS_SECRET} could not be checked: {error.message}", _FIX)
+    except StepError as error:
+        yield Finding(_CHECK, WARNING, f"Secret {REPORTS_SECRET} could not be checked: {error}", _FIX)
         return
     if excess:
         text = f"every delegate may read Secret {REPORTS_SECRET}, whose key can {', '.join(excess)}"

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
 from steps.clients.kube.api import Object
-from tiphys.clients.objects import Kube, UnknownKind
+from tiphys.clients.objects import ObjectClient, UnknownKind
 from tiphys.doctor.findings import ERROR, OK, Finding
 from tiphys.install.plan import THREADS
 
@@ -28,7 +28,7 @@ class Right(NamedTuple):
     name: str = ""
 
 
-def of_objects(kube: Kube, objects: Iterable[Object]) -> set[Right]:
+def of_objects(kube: ObjectClient, objects: Iterable[Object]) -> set[Right]:
     """Return the permissions needed to apply, prune and delete `objects`."""
     rights = {Right(verb, "", "secrets", kube.namespace) for verb in VERBS}
     places = {(item["apiVersion"], item["kind"], item["metadata"].get("namespace", "")) for item in objects}
@@ -65,7 +65,7 @@ def given_by(objects: Iterable[Object], namespace: str) -> set[Right]:
     return rights
 
 
-def check(kube: Kube, objects: list[Object]) -> Finding:
+def check(kube: ObjectClient, objects: list[Object]) -> Finding:
     """Check every permission that an install needs. This also works if the namespace does not exist yet."""
     needed = of_objects(kube, objects)
     roles = [right for right in needed if right.resource in ("roles", "clusterroles")]
@@ -88,13 +88,17 @@ def check(kube: Kube, objects: list[Object]) -> Finding:
     )
 
 
-def _missing(kube: Kube, rights: Iterable[Right]) -> set[Right]:
+def _is_allowed(kube: ObjectClient, right: Right) -> bool:
+    resource, _, subresource = right.resource.partition("/")
+    return kube.may(
+        right.verb, resource, group=right.group, subresource=subresource, namespace=right.namespace, name=right.name
+    )
+
+
+def _missing(kube: ObjectClient, rights: Iterable[Right]) -> set[Right]:
     requested = sorted(rights)
     with ThreadPoolExecutor(THREADS) as pool:
-        answers = pool.map(
-            lambda right: kube.is_allowed(right.verb, right.group, right.resource, right.namespace, right.name),
-            requested,
-        )
+        answers = pool.map(lambda right: _is_allowed(kube, right), requested)
     return {right for right, allowed in zip(requested, answers, strict=True) if not allowed}
 
 

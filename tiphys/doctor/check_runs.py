@@ -6,14 +6,14 @@ from collections.abc import Iterator
 
 from steps.core.errors import StepError
 from steps.orchestration.stuck.findings import check_runs
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.findings import OK, WARNING, Finding
 
 
-def check(kube: Kube) -> Iterator[Finding]:
+def check(kube: ObjectClient) -> Iterator[Finding]:
     """Yield the findings that `check-cluster` has about runs. A missing CRD or permission is left to other checks."""
     try:
-        findings = check_runs(kube.step_client())
+        findings = check_runs(kube)
     except StepError:
         return
     for each in findings:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from urllib.parse import urlsplit
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
 from steps.clients.kube.metadata import Meta
 from steps.clients.s3 import gateway
@@ -14,12 +15,12 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.retry import ObjectUnreadable, is_denied, translate_errors
 from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings
-from steps.core.errors import BadParameters, StepError
-from tiphys.clients.objects import Kube
+from steps.core.errors import StepError
+from tiphys.clients.objects import ObjectClient
 from tiphys.clients.s3 import open_bucket, settings_of
 from tiphys.clients.secret_names import secret_name
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
-from tiphys.errors import Forbidden, NotFound, ToolError
+from tiphys.errors import ToolError
 from tiphys.install.credentials import S3
 
 _CLUSTER_DOMAINS = (".svc", ".svc.cluster.local", ".cluster.local")
@@ -32,7 +33,7 @@ _INSTALL_COMMAND = (
 )
 
 
-def check(kube: Kube, s3: S3 | None) -> Finding:  # noqa: C901
+def check(kube: ObjectClient, s3: S3 | None) -> Finding:  # noqa: C901
     """Check the bucket with the settings in `s3`, or with the cluster's S3 Secret if `s3` is None."""
     if s3 and s3.endpoint == gateway.endpoint(kube.namespace):  # The install has yet to start the gateway.
         return Finding("s3", WARNING, _VOLUME)
@@ -40,12 +41,12 @@ def check(kube: Kube, s3: S3 | None) -> Finding:  # noqa: C901
     try:
         settings = settings_to_check(kube, s3)
     except Forbidden as error:
-        if "pods" in error.message:
-            return Finding("s3", WARNING, error.message, (_VOLUME,))
+        if "pods" in str(error):
+            return Finding("s3", WARNING, str(error), (_VOLUME,))
         return Finding("s3", WARNING, f"you do not have permission to read Secret {SECRET} in {kube.namespace}")
-    except ToolError as error:
+    except StepError as error:
         if not isinstance(error.__cause__, NotFound):
-            return Finding("s3", ERROR, error.message)
+            return Finding("s3", ERROR, str(error))
         text = f"no Secret {SECRET} in {kube.namespace}, so runs cannot store reports or backups and will fail"
         return Finding(
             "s3", ERROR, text, ("install with --backup-volume SIZE, or configure a bucket:", *_INSTALL_COMMAND)
@@ -64,7 +65,7 @@ def check(kube: Kube, s3: S3 | None) -> Finding:  # noqa: C901
             if settings.bucket == gateway.NAME:
                 return Finding("s3", OK, "the gateway of the backup volume is reachable", (_VOLUME,))
             return Finding("s3", OK, f"{location} is reachable from this machine", _note_on_unprefixed(bucket))
-    except ToolError as error:
+    except StepError as error:
         cause = error.__cause__
         host = urlsplit(settings.endpoint or "").hostname or ""
         is_unreachable = isinstance(cause, StepError) and cause.exit_code == 75
@@ -74,7 +75,7 @@ def check(kube: Kube, s3: S3 | None) -> Finding:  # noqa: C901
             return Finding(
                 "s3", WARNING, f"{location} has a cluster-internal address and cannot be checked from this machine"
             )
-        text = str(cause) if cause else error.message
+        text = str(cause) if cause else str(error)
         if settings.access_key is None and not is_unreachable:
             return Finding(
                 "s3", WARNING, f"{location} was checked without keys, because the pods use a workload identity: {text}"
@@ -86,15 +87,15 @@ def check(kube: Kube, s3: S3 | None) -> Finding:  # noqa: C901
         return Finding("s3", ERROR, text)
 
 
-def _config_map(kube: Kube) -> Object:
+def _config_map(kube: ObjectClient) -> Object:
     """Return the settings ConfigMap, or an empty ConfigMap if it cannot be read."""
     wanted = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": CONFIG_MAP}}
     with suppress(Forbidden):
-        return kube.find(wanted) or wanted
+        return kube.find_object(wanted) or wanted
     return wanted
 
 
-def settings_to_check(kube: Kube, s3: S3 | None) -> Settings:
+def settings_to_check(kube: ObjectClient, s3: S3 | None) -> Settings:
     """Return the settings that the steps have, or will have after an install with `s3`."""
     if s3 is None:
         settings = settings_of(kube)
@@ -102,16 +103,13 @@ def settings_to_check(kube: Kube, s3: S3 | None) -> Settings:
         return settings
     data = _config_map(kube).get("data") or {}
     environment = {each.name: data.get(each.key, "") for each in VARIABLES if each.origin == CONFIG_MAP}
-    try:
-        tuned = Settings.read({"S3_BUCKET": s3.bucket, **environment})
-    except BadParameters as error:
-        raise ToolError(str(error)) from error
+    tuned = Settings.read({"S3_BUCKET": s3.bucket, **environment})
     return replace(
         s3.settings(), prefix=tuned.prefix, write=tuned.write, checksum=tuned.checksum, path_style=tuned.path_style
     )
 
 
-def _require_exact_keys(kube: Kube) -> None:
+def _require_exact_keys(kube: ObjectClient) -> None:
     """The steps ignore white space around a key, but Argo signs its uploads with it."""
     name = secret_name(kube, SECRET)
     values = kube.secret(name)

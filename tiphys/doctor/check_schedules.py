@@ -5,31 +5,32 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import name_of
+from steps.core.errors import StepError
 from steps.orchestration.schedules.exclusion_dates import CALENDAR, unusable_exclusions
 from steps.orchestration.schedules.status import stopped_schedules
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.findings import WARNING, Finding
-from tiphys.errors import NotFound, ToolError
 
 
-def check(kube: Kube) -> Iterator[Finding]:
+def check(kube: ObjectClient) -> Iterator[Finding]:
     """Yield a warning for each stopped schedule. A missing CRD or permission is left to other checks."""
     try:
-        schedules = kube.list("cronworkflows")
-    except ToolError:
+        schedules = kube.all("cronworkflows")
+    except StepError:
         return
     for each in stopped_schedules(schedules):
         yield Finding("schedules", WARNING, f"{each.seen}, so {each.effect}", (each.command,))
 
 
-def calendar(kube: Kube, sources: list[Object]) -> Iterator[Finding]:
+def calendar(kube: ObjectClient, sources: list[Object]) -> Iterator[Finding]:
     """Yield a warning for each exclusion date that has no effect. `sources` are the installation's EventSources."""
     try:
         source = kube.get("eventsources", CALENDAR)
     except NotFound:
         return
-    except ToolError as error:
+    except StepError as error:
         # Kubernetes also denies the request if Argo Events is not installed.
         if CALENDAR in map(name_of, sources):
             yield Finding("calendar", WARNING, f"the exclusion dates could not be checked: {error}")

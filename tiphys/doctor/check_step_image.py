@@ -8,12 +8,13 @@ from dataclasses import dataclass, field
 from importlib.metadata import version
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.metadata import Meta
+from steps.core.errors import StepError
 from steps.core.polling import poll
 from steps.core.template_version import VARIABLE
-from tiphys.clients.objects import Kube, temporary_pod
+from tiphys.clients.objects import ObjectClient, temporary_pod
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
-from tiphys.errors import Forbidden, ToolError
 from tiphys.install import existing, images, upstream
 from workflows.building import sizes
 
@@ -72,7 +73,7 @@ def of(objects: list[Object]) -> StepImage | None:
     return None
 
 
-def check(kube: Kube, image: StepImage, seconds: float = SECONDS) -> Finding:
+def check(kube: ObjectClient, image: StepImage, seconds: float = SECONDS) -> Finding:
     """Run a temporary pod that reports the Tiphys version of the step image."""
     if kube.where.platform is not None:
         return Finding(CHECK, OK, "not needed on the local platform")
@@ -83,11 +84,11 @@ def check(kube: Kube, image: StepImage, seconds: float = SECONDS) -> Finding:
     try:
         with temporary_pod(kube, pod):
             return _watch(kube, pod, image, seconds)
-    except ToolError as error:
-        return Finding(CHECK, WARNING, f"{image.name} could not be checked: {error.message}")
+    except StepError as error:
+        return Finding(CHECK, WARNING, f"{image.name} could not be checked: {error}")
 
 
-def unnamed(kube: Kube, placeholder: StepImage) -> Finding:
+def unnamed(kube: ObjectClient, placeholder: StepImage) -> Finding:
     return Finding(CHECK, WARNING, "not checked, because --step-image was not given", _fix(kube, placeholder))
 
 
@@ -129,11 +130,11 @@ def probe_pod(image: StepImage, seconds: float, *, has_account: bool) -> Object:
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
 
-def _watch(kube: Kube, pod: Object, image: StepImage, seconds: float) -> Finding:
+def _watch(kube: ObjectClient, pod: Object, image: StepImage, seconds: float) -> Finding:
     pull_error = ""
     reason = "it was not scheduled"
     for _ in poll(seconds, interval=0.5):
-        live = kube.find(pod)
+        live = kube.find_object(pod)
         if live is None:
             return Finding(CHECK, WARNING, f"{image.name} was not checked, because its pod was deleted")
         status = live.get("status") or {}
@@ -154,7 +155,7 @@ def _watch(kube: Kube, pod: Object, image: StepImage, seconds: float) -> Finding
     return Finding(CHECK, WARNING, f"a pod with {image.name} did not finish within {seconds:.0f} s: {reason}")
 
 
-def _judge(kube: Kube, image: StepImage, terminated: Object) -> Finding:
+def _judge(kube: ObjectClient, image: StepImage, terminated: Object) -> Finding:
     message = str(terminated.get("message") or "").strip()
     found = upstream.parsed(message)
     if terminated.get("exitCode") != 0 or found is None:
@@ -167,7 +168,7 @@ def _judge(kube: Kube, image: StepImage, terminated: Object) -> Finding:
     return Finding(CHECK, ERROR if found < expected else WARNING, text, _fix(kube, image))
 
 
-def _platforms(kube: Kube, image: StepImage) -> str:
+def _platforms(kube: ObjectClient, image: StepImage) -> str:
     """Return the platforms of the steps' nodes. Without them, Docker builds for the processor that it runs on."""
     labels = ",".join(f"{key}={value}" for key, value in image.placement.get("nodeSelector", {}).items())
     architectures = {Meta(node).labels.get("kubernetes.io/arch") for node in kube.readable("v1", "Node", labels=labels)}
@@ -176,7 +177,7 @@ def _platforms(kube: Kube, image: StepImage) -> str:
     return ",".join(f"linux/{architecture}" for architecture in known)
 
 
-def _fix(kube: Kube, image: StepImage) -> tuple[str, ...]:
+def _fix(kube: ObjectClient, image: StepImage) -> tuple[str, ...]:
     tag = version("tiphys")
     repository = images.repository_of(image.name).replace(images.STEP, "REGISTRY/tiphys-step")
     return (

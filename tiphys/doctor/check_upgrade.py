@@ -23,12 +23,11 @@ from steps.core.text import join_names
 from steps.migration.source_trust import AUTHORITY, FINGERPRINT
 from steps.orchestration.manifest import TEMPLATE_LABEL
 from tiphys.clients.mysql_login import forwarded_root_login
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.clients.s3 import bucket_of
 from tiphys.clients.secret_names import secret_name
 from tiphys.doctor import check_step_image
 from tiphys.doctor.findings import ERROR, WARNING, Finding
-from tiphys.errors import ToolError
 from tiphys.install import applyset, existing, images, ownership, upstream
 from tiphys.install.existing import Existing
 
@@ -52,15 +51,15 @@ _NEW_DEFAULTS = {
 class _Upgrade:
     """An existing installation, and the objects that are to replace it."""
 
-    kube: Kube
+    kube: ObjectClient
     found: Existing
     objects: list[Object]
 
     def clusters(self) -> list[Cluster]:
-        return [Cluster(item) for item in self.kube.list("innodbclusters")]
+        return self.kube.clusters()
 
 
-def check(kube: Kube, found: Existing, objects: list[Object]) -> Iterator[Finding]:
+def check(kube: ObjectClient, found: Existing, objects: list[Object]) -> Iterator[Finding]:
     """Yield a finding for each upgrade step that applies, and for each that could not be checked."""
     installed = check_step_image.of(found.objects)
     if installed is None or (upstream.parsed(installed.version) or _RELEASE) >= _RELEASE:
@@ -68,7 +67,7 @@ def check(kube: Kube, found: Existing, objects: list[Object]) -> Iterator[Findin
     for subject, find_steps in _SUBJECTS.items():
         try:
             yield from find_steps(_Upgrade(kube, found, objects))
-        except (ToolError, StepError) as error:
+        except StepError as error:
             yield _not_checked(subject, error)
 
 
@@ -113,8 +112,8 @@ def _namespace(upgrade: _Upgrade) -> Iterator[Finding]:
 def _accounts(upgrade: _Upgrade) -> Iterator[Finding]:
     """Name the runbooks' accounts that lack port forwards, and whose Roles the upgrade does not replace."""
     kube = upgrade.kube
-    roles = kube.all(kube.resource("rbac.authorization.k8s.io/v1", "Role"))
-    bindings = kube.all(kube.resource("rbac.authorization.k8s.io/v1", "RoleBinding"))
+    roles = kube.objects_of(kube.resource("rbac.authorization.k8s.io/v1", "Role"))
+    bindings = kube.objects_of(kube.resource("rbac.authorization.k8s.io/v1", "RoleBinding"))
     forwarding = {role["metadata"]["name"] for role in roles if any(map(_allows_forward, role.get("rules") or []))}
     granting = [binding for binding in bindings if binding["roleRef"]["name"] in forwarding]
     covered = {subject["name"] for binding in granting for subject in binding.get("subjects") or []}
@@ -139,7 +138,7 @@ def _allows_forward(rule: Object) -> bool:
 def _servers(upgrade: _Upgrade) -> Iterator[Finding]:
     """Log in to each running server, and verify it as the new steps will."""
     for cluster in upgrade.clusters():
-        pods = upgrade.kube.list("pods", f"{CLUSTER_LABEL}={cluster.name},component=mysqld")
+        pods = upgrade.kube.all("pods", f"{CLUSTER_LABEL}={cluster.name},component=mysqld")
         for name in (pod["metadata"]["name"] for pod in pods if pod["status"].get("phase") == "Running"):
             try:
                 root = forwarded_root_login(upgrade.kube, cluster)
@@ -150,7 +149,7 @@ def _servers(upgrade: _Upgrade) -> Iterator[Finding]:
                 yield Finding(
                     CHECK, ERROR, text, ("give the server a valid certificate; see docs/tls.md",), blocks=True
                 )
-            except (ToolError, StepError) as error:
+            except StepError as error:
                 yield _not_checked(f"the certificate of {name}", error)
 
 
@@ -165,7 +164,9 @@ def _moves(upgrade: _Upgrade) -> Iterator[Finding]:
 
 def _plain_data(upgrade: _Upgrade) -> Iterator[Finding]:
     kube = upgrade.kube
-    key = kube.find({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": secret_name(kube, SECRET)}}) or {}
+    key = (
+        kube.find_object({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": secret_name(kube, SECRET)}}) or {}
+    )
     if not (key.get("data") or {}).get("key"):
         return
     with bucket_of(kube) as bucket:
@@ -182,7 +183,7 @@ def _plain_data(upgrade: _Upgrade) -> Iterator[Finding]:
 
 def _defaults(upgrade: _Upgrade) -> Iterator[Finding]:
     for runbook, change in _NEW_DEFAULTS.items():
-        if upgrade.kube.list("workflows", f"{TEMPLATE_LABEL}={runbook}"):
+        if upgrade.kube.all("workflows", f"{TEMPLATE_LABEL}={runbook}"):
             yield Finding(CHECK, WARNING, f"{runbook} has run here, and its default changes", (change,))
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from steps.clients.kube.api import Object
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.doctor import (
     argo_config,
     check_alerts,
@@ -31,7 +31,7 @@ from tiphys.install import instance, upstream
 from tiphys.install.credentials import S3
 
 
-def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = True) -> Iterator[Finding]:
+def examine(kube: ObjectClient, objects: list[Object], s3: S3 | None, *, rights: bool = True) -> Iterator[Finding]:
     """Run the checks, and yield each finding as soon as it is available.
 
     Args:
@@ -43,7 +43,7 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
     if rights:
         yield check_rights.check(kube, objects)
     sources = [manifest for manifest in objects if manifest["kind"] == "EventSource"]
-    events = kube.in_namespace(sources[0]["metadata"].get("namespace", "") if sources else "")
+    events = kube.within(sources[0]["metadata"].get("namespace", "") if sources else "")
     needed = [part for part in upstream.ALL if sources or part is not upstream.EVENTS]
     controllers = {part.check_prefix: check_controllers.find_controllers(kube, part) for part in needed}
     workflows = controllers[upstream.WORKFLOWS.check_prefix]

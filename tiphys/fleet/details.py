@@ -14,17 +14,16 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.kube.workflows import arguments_of, nodes_of, phase_of, template_of
 from steps.cluster.health.placement import ROLE_LABEL
-from steps.cluster.model.client import CLUSTER_LABEL, NO_REPLICA
 from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.cluster.model.policy.auto_repair import AUTO_REPAIR, REPAIR, RUNBOOKS, RepairPolicy
 from steps.cluster.model.policy.declaration import JOIN_GUARD, PROTECTED
 from steps.cluster.model.policy.production import is_production, is_protected
-from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.cluster.model.resource import Cluster
+from steps.core.errors import StepError
 from steps.core.text import WIDTH, wrapped
 from steps.core.timestamps import parse_time
 from steps.orchestration.schedules.start import GUARD
-from tiphys.clients.cluster import Cluster
-from tiphys.errors import ToolError
+from tiphys.clients.user import UserClient
 from tiphys.fleet.row import Row
 from tiphys.runs.backups import age
 from tiphys.runs.wrapping import fitted
@@ -80,15 +79,15 @@ class Details:
         return {**self.row.values(), "members": [asdict(each) for each in self.members], "safeguards": safeguards}
 
 
-def read_details(cluster: Cluster, row: Row, now: datetime) -> Details:
+def read_details(cluster: UserClient, row: Row, now: datetime) -> Details:
     """Add the members and the safeguards to a cluster's row."""
     if row.resource is None:
         return Details(row, [], [])
     try:
-        pods = cluster.list("pods", f"{CLUSTER_LABEL}={row.cluster},component=mysqld,{NO_REPLICA}")
-    except ToolError as error:
+        pods = cluster.servers(row.cluster)
+    except StepError as error:
         pods = []
-        row.notes.append(f"the members cannot be read: {error.message}")
+        row.notes.append(f"the members cannot be read: {error}")
     return Details(row, [_member(pod) for pod in sorted(pods, key=name_of)], _safeguards(row, row.resource, now))
 
 
@@ -97,7 +96,7 @@ def _member(pod: Object) -> ServerRow:
     return ServerRow(name_of(pod), role.lower(), is_ready(pod), pod["spec"].get("nodeName", ""))
 
 
-def _safeguards(row: Row, resource: InnoDBCluster, now: datetime) -> list[Safeguard]:
+def _safeguards(row: Row, resource: Cluster, now: datetime) -> list[Safeguard]:
     target = f"innodbcluster {row.cluster} -n {row.namespace} --overwrite"
 
     def labelled(name: str, label: str, last: datetime | None, detail: str = "") -> Safeguard:

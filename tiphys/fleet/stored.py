@@ -36,7 +36,6 @@ from steps.clients.s3.settings import Settings
 from steps.core.errors import StepError
 from steps.core.timestamps import require_time
 from tiphys.clients.s3 import open_bucket
-from tiphys.errors import ToolError
 from tiphys.fleet.row import Result
 
 HISTORY = "history"
@@ -198,7 +197,7 @@ class Buckets:
         self._manifests = _Once[Manifests]()
 
     def manifests(self, settings: Settings) -> Manifests:
-        """Return a bucket's manifest reader. Raise ToolError or StepError if the bucket cannot be opened."""
+        """Return a bucket's manifest reader. Raise StepError if the bucket cannot be opened."""
         return self._manifests.get(settings, lambda: Manifests(self._open(settings), self._pool))
 
     def _open(self, settings: Settings) -> Bucket:
@@ -248,10 +247,7 @@ def _may_have_data(root: Bucket) -> bool:
 
 
 def _new_client(settings: Settings) -> Any:
-    try:
-        client = settings.client(CONNECTIONS)
-    except StepError as error:
-        raise ToolError(str(error)) from error
+    client = settings.client(CONNECTIONS)
     # Load the paginator's model now. botocore loads it lazily without a lock, so every thread would load it again.
     client.get_paginator("list_objects_v2")
     return client

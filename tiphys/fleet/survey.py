@@ -19,7 +19,7 @@ from steps.cluster.health.standby import judge_role
 from steps.cluster.model.move_record import Phase, active_move
 from steps.cluster.model.policy.backup_schedule import schedule_of
 from steps.cluster.model.policy.declared import CONFIG_MAP
-from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.state.follower import status_of
 from steps.core.errors import StepError
@@ -30,7 +30,7 @@ from steps.orchestration.schedules.status import (
     parameter_problems,
     stopped_schedules,
 )
-from tiphys.clients.cluster import Cluster
+from tiphys.clients.user import UserClient
 from tiphys.errors import ToolError
 from tiphys.fleet.last_check import add_last_check
 from tiphys.fleet.namespaces import Namespace, find_namespaces, list_clusters, read_namespace
@@ -48,7 +48,7 @@ _RUNS_KEPT = timedelta(days=7)
 
 
 def survey(
-    cluster: Cluster,
+    cluster: UserClient,
     now: datetime,
     *,
     everywhere: bool = False,
@@ -62,7 +62,7 @@ def survey(
         only: The name of the only cluster to read, or empty for all.
 
     Raises:
-        ToolError: The API server does not respond, or rejects the credentials.
+        StepError: The API server does not respond, or rejects the credentials.
     """
     names: dict[str, list[Object] | None]
     notes: list[str] = []
@@ -102,7 +102,7 @@ def _unreadable(namespace: str, reason: str) -> Row:
 
 def _read_mirrors(namespace: Namespace, buckets: Buckets) -> _Mirrors | None:
     """Return the mirrors by cluster and name, or None if the bucket cannot be read."""
-    with suppress(StepError, ToolError):
+    with suppress(StepError):
         if not isinstance(namespace.settings, str):
             own = buckets.manifests(namespace.settings).bucket
             return {each: read_statuses(own, namespace.name, each) for each in mirrored_clusters(own, namespace.name)}
@@ -117,7 +117,7 @@ def _row(
     now: datetime,
     all_mirrors: _Mirrors | None,
 ) -> Row:
-    declared = declared_name(namespace.declarations.apply(InnoDBCluster(resource or {"metadata": {"name": name}})))
+    declared = declared_name(namespace.declarations.apply(Cluster(resource or {"metadata": {"name": name}})))
     mirrors = (all_mirrors or {}).get(name, {})
     findings = [] if all_mirrors is None else judge_mirrors(mirrors, declared, now)
     if resource or name in namespace.declarations.missing([]):
@@ -150,11 +150,11 @@ def _local_row(namespace: Namespace, name: str, resource: Object | None, buckets
         row.health, note = health_of(resource, runs, now, namespace.may_read_bucket)
         if note and not (isinstance(namespace.runs, str) and row.health.outcome == UNKNOWN):
             row.notes.append(note)
-        row.notes += [finding.seen for finding in judge_declaration(namespace.declarations, InnoDBCluster(resource))]
-        row.resource, row.runs = namespace.declarations.apply(InnoDBCluster(resource)), runs
+        row.notes += [finding.seen for finding in judge_declaration(namespace.declarations, Cluster(resource))]
+        row.resource, row.runs = namespace.declarations.apply(Cluster(resource)), runs
         _add_schedules(row, row.resource, namespace, now)
         _add_role(row, row.resource, now)
-        if move := active_move(InnoDBCluster(resource)):
+        if move := active_move(Cluster(resource)):
             is_measured = move.phase == Phase.FOLLOWING and move.status
             row.move = {"phase": move.phase, "lag": move.lag if is_measured else None, "at": move.status_at or None}
             row.notes.append(f"{move.status}, as of {move.status_at}" if is_measured else f"its move is {move.phase}")
@@ -190,7 +190,7 @@ def _add_bucket(row: Row, namespace: Namespace, resource: Object | None, buckets
                 row.drill = max(drills, key=lambda drill: drill.at or now, default=None)
 
 
-def _add_role(row: Row, resource: InnoDBCluster, now: datetime) -> None:
+def _add_role(row: Row, resource: Cluster, now: datetime) -> None:
     if findings := judge_role(resource, now.timestamp()):
         role = role_of(resource)
         row.standby = {"role": role.phase, "id": role.shown_id, "age": status_of(resource).age(now.timestamp())}
@@ -199,7 +199,7 @@ def _add_role(row: Row, resource: InnoDBCluster, now: datetime) -> None:
             row.health = Result(health(findings), now)
 
 
-def _add_schedules(row: Row, resource: InnoDBCluster, namespace: Namespace, now: datetime) -> None:
+def _add_schedules(row: Row, resource: Cluster, namespace: Namespace, now: datetime) -> None:
     problems = parameter_problems(resource, namespace.find_template)
     schedules = [] if isinstance(namespace.schedules, str) else namespace.schedules
     row.notes += [finding.seen for finding in judge_schedules(resource, schedules, problems)]
@@ -229,5 +229,5 @@ def _add_stored(row: Row, stored: StoredCluster, created: datetime | None) -> No
 def _or_unknown(row: Row, *fields: str) -> Iterator[None]:
     try:
         yield
-    except (StepError, ToolError) as error:
+    except StepError as error:
         row.mark_unknown(error, *fields)

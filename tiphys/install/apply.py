@@ -7,8 +7,10 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 
 from steps.clients.kube.api import Object
-from tiphys.clients.objects import Kube, display_name
-from tiphys.errors import Conflict, ToolError
+from steps.clients.kube.errors import Conflict
+from steps.core.errors import StepError
+from tiphys.clients.objects import ObjectClient, display_name
+from tiphys.errors import ToolError
 from tiphys.install import applyset, credentials, order, parts, pod_values
 from tiphys.install.delegation.probe import wait_until_in_force
 from tiphys.install.plan import CREATE, DELETE, KEEP, THREADS, Change, Plan, members
@@ -17,14 +19,14 @@ Report = Callable[[str, str], None]
 """Progress callback that receives an action and an object name."""
 
 
-def execute(kube: Kube, plan: Plan, remembered: dict[str, str], *, force: bool, report: Report) -> bool:
+def execute(kube: ObjectClient, plan: Plan, remembered: dict[str, str], *, force: bool, report: Report) -> bool:
     """Apply a plan, and return whether a new webhook token was created.
 
     The ApplySet parent is written before its members, and lists the object kinds of both the old and the new
     installation. If the install is interrupted, the next install can therefore still find every object.
 
     Raises:
-        ToolError: The API server rejected an object. Earlier changes remain, and the next install continues from there.
+        StepError: The API server rejected an object. Earlier changes remain, and the next install continues from there.
     """
     applied = [change for change in plan.changes if change.action != DELETE]
     by_rank = [list(group) for _, group in itertools.groupby(applied, key=lambda change: order.rank_of(change.wanted))]
@@ -51,35 +53,35 @@ def execute(kube: Kube, plan: Plan, remembered: dict[str, str], *, force: bool, 
     # A later uninstall would miss leftover Secrets, because it searches only the ApplySet's current namespaces.
     for secret in members(kube, {("", "Secret")}, old_namespaces - namespaces):
         if secret["metadata"]["namespace"] != kube.namespace:
-            kube.delete(secret)
+            kube.delete_object(secret)
             report(DELETE, display_name(secret))
-    write_parent(kube, kube.find(applyset.parent(kube.namespace, (), {})), kinds, remembered, namespaces)
+    write_parent(kube, kube.find_object(applyset.parent(kube.namespace, (), {})), kinds, remembered, namespaces)
     return is_new
 
 
-def apply_changes(kube: Kube, changes: list[Change], *, force: bool, report: Report) -> None:
+def apply_changes(kube: ObjectClient, changes: list[Change], *, force: bool, report: Report) -> None:
     """Apply changes in order, without recording them in the ApplySet parent."""
     for change in changes:
         _apply(kube, [change], force, report)
 
 
-def _delete(kube: Kube, changes: list[Change], report: Report) -> None:
+def _delete(kube: ObjectClient, changes: list[Change], report: Report) -> None:
     for change in sorted(changes, key=lambda change: order.sort_key(change.wanted), reverse=True):
-        kube.delete(change.wanted)
+        kube.delete_object(change.wanted)
         report(DELETE, change.name)
 
 
-def _make_secret(kube: Kube, secret: Object, report: Report) -> bool:
+def _make_secret(kube: ObjectClient, secret: Object, report: Report) -> bool:
     """Create a Secret unless it already exists, and return whether it was created."""
     desired = applyset.member(secret, kube.namespace)
-    is_new = kube.find(desired) is None and kube.create(desired)
+    is_new = kube.find_object(desired) is None and kube.create_object(desired)
     if is_new:
         report(CREATE, display_name(desired))
     return bool(is_new)
 
 
 def write_parent(
-    kube: Kube,
+    kube: ObjectClient,
     live: Object | None,
     kinds: Iterable[applyset.GroupKind],
     remembered: dict[str, str],
@@ -97,7 +99,7 @@ def write_parent(
         kube.apply(desired, force=True)
 
 
-def _apply(kube: Kube, changes: list[Change], force: bool, report: Report) -> None:
+def _apply(kube: ObjectClient, changes: list[Change], force: bool, report: Report) -> None:
     """Apply objects of one kind in parallel."""
 
     def apply_one(change: Change) -> Change:
@@ -105,12 +107,12 @@ def _apply(kube: Kube, changes: list[Change], force: bool, report: Report) -> No
             try:
                 kube.apply(change.wanted, force=force)
             except Conflict as error:
-                reason = "; ".join(f"{cause['field']}: {cause['message']}" for cause in error.causes) or error.message
+                reason = "; ".join(f"{cause['field']}: {cause['message']}" for cause in error.causes) or str(error)
                 raise ToolError(
                     f"{change.name} was changed by another user or tool during the install: {reason}"
                 ) from error
-            except ToolError as error:
-                raise type(error)(f"{change.name}: {error.message}") from error
+            except StepError as error:
+                raise type(error)(f"{change.name}: {error}") from error
         return change
 
     with ThreadPoolExecutor(THREADS) as pool:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from steps.clients.kube.api import Object
 from steps.clients.s3 import gateway
 from steps.clients.s3.settings import SECRET
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.errors import ToolError
 from tiphys.install import existing
 from tiphys.install.credentials import S3
@@ -16,7 +16,7 @@ from tiphys.install.pack import InstallOptions, load_saved_options
 from tiphys.install.schema import BACKUP_VOLUME
 
 
-def resolve(kube: Kube, requested: InstallOptions, s3: S3 | None) -> tuple[InstallOptions, S3 | None]:
+def resolve(kube: ObjectClient, requested: InstallOptions, s3: S3 | None) -> tuple[InstallOptions, S3 | None]:
     """Return the options with the saved volume, and the bucket to configure. Raise ToolError if they conflict."""
     saved, given = load_saved_options(kube).volume, {key: value for key, value in requested.volume.items() if value}
     if (s3 and given == {"size": "none"}) or not (given or saved):

@@ -11,10 +11,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.quantities import quantity
 from steps.core import polling
-from tiphys.clients.objects import Kube, display_name
-from tiphys.errors import Forbidden, NotFound, ToolError
+from tiphys.clients.objects import ObjectClient, display_name
+from tiphys.errors import ToolError
 from tiphys.install import applyset, existing, remove
 from tiphys.install.plan import Plan
 
@@ -56,7 +57,7 @@ class Replacement:
         )
 
 
-def keep_stream_config(kube: Kube, objects: list[Object]) -> None:
+def keep_stream_config(kube: ObjectClient, objects: list[Object]) -> None:
     """Give the EventBus in `objects` its live `streamConfig`, unless the bus must be replaced anyway.
 
     The validating webhook of Argo Events rejects any change of that field (pkg/webhook/validator/eventbus.go).
@@ -69,7 +70,7 @@ def keep_stream_config(kube: Kube, objects: list[Object]) -> None:
             wanted["spec"]["jetstream"]["streamConfig"] = live["spec"]["jetstream"]["streamConfig"]
 
 
-def find_replacement(kube: Kube, plan: Plan) -> Replacement | None:
+def find_replacement(kube: ObjectClient, plan: Plan) -> Replacement | None:
     """Return the EventBus that must be replaced because it cannot be changed in place, or None.
 
     Raises:
@@ -86,7 +87,7 @@ def find_replacement(kube: Kube, plan: Plan) -> Replacement | None:
         connected = [
             client
             for kind in _POD_LABELS
-            for client in kube.all(kube.resource(ARGO, kind))
+            for client in kube.objects_of(kube.resource(ARGO, kind))
             if (client["spec"].get("eventBusName") or "default") == name
         ]
         if same_replicas and (stateful_set := _without_volumes(kube, name)):
@@ -103,7 +104,7 @@ def find_replacement(kube: Kube, plan: Plan) -> Replacement | None:
     return None
 
 
-def replace_bus(kube: Kube, replacement: Replacement, *, seconds: float, report: remove.Report) -> None:
+def replace_bus(kube: ObjectClient, replacement: Replacement, *, seconds: float, report: remove.Report) -> None:
     """Delete an EventBus, its clients, and the objects that Argo Events created for them.
 
     Raises:
@@ -113,7 +114,7 @@ def replace_bus(kube: Kube, replacement: Replacement, *, seconds: float, report:
     remove.delete_objects(kube, [replacement.bus, *replacement.users], deadline, report, retry_command="tiphys install")
 
 
-def restart_bus(kube: Kube, replacement: Replacement, *, seconds: float, report: remove.Report) -> None:
+def restart_bus(kube: ObjectClient, replacement: Replacement, *, seconds: float, report: remove.Report) -> None:
     """Make Argo Events recreate the StatefulSet of an EventBus that was just applied, and restart the bus's clients.
 
     Raises:
@@ -128,8 +129,8 @@ def restart_bus(kube: Kube, replacement: Replacement, *, seconds: float, report:
         # next install would find nothing left to do.
         for client in replacement.users:
             selector = f"{_POD_LABELS[client['kind']]}={client['metadata']['name']}"
-            for pod in kube.all(kube.resource("v1", "Pod"), selector):
-                kube.delete(pod)
+            for pod in kube.objects_of(kube.resource("v1", "Pod"), selector):
+                kube.delete_object(pod)
             report("restarted", display_name(client))
 
 
@@ -155,16 +156,17 @@ def _replicas(bus: Object) -> int:
     return int((bus["spec"].get("jetstream") or {}).get("replicas", 3))
 
 
-def _without_volumes(kube: Kube, name: str) -> Object | None:
+def _without_volumes(kube: ObjectClient, name: str) -> Object | None:
     """Return the StatefulSet of the bus `name`, if it has no volumes and the user may restart it."""
     live = existing.find(kube, "apps/v1", "StatefulSet", f"eventbus-{name}-js")
     if live is None or live["spec"].get("volumeClaimTemplates"):
         return None
     needed = (("apps", "statefulsets"), ("", "pods"))
-    return live if all(kube.is_allowed("delete", *resource, kube.namespace) for resource in needed) else None
+    answers = (kube.may("delete", resource, group=group, namespace=kube.namespace) for group, resource in needed)
+    return live if all(answers) else None
 
 
-def _volume_differs(kube: Kube, bus: Object, volume: Volume | None) -> bool:
+def _volume_differs(kube: ObjectClient, bus: Object, volume: Volume | None) -> bool:
     """Return whether the bus's current volume differs from `volume`. None means no persistent volume."""
     path = kube.resource("apps/v1", "StatefulSet").path(kube.namespace, f"eventbus-{bus['metadata']['name']}-js")
     try:

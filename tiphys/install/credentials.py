@@ -13,8 +13,7 @@ from urllib.parse import urlsplit
 from steps.clients.kube.api import Object
 from steps.clients.s3.settings import SECRET as S3_SECRET
 from steps.clients.s3.settings import Settings
-from steps.core.errors import BadParameters
-from tiphys.clients.objects import Kube, display_name
+from tiphys.clients.objects import ObjectClient, display_name
 from tiphys.clients.s3 import TIMEOUT_SECONDS
 from tiphys.errors import ToolError
 from tiphys.install import applyset, artifacts
@@ -51,7 +50,7 @@ class S3:
     ca: str = field(default="", repr=False)
 
     def settings(self) -> Settings:
-        """Convert this object to the S3 `Settings` that a step would read. Raise ToolError if a value is invalid."""
+        """Return the S3 `Settings` that a step would read. Raise BadParameters if a value is invalid."""
         environment = {
             "S3_BUCKET": self.bucket,
             "S3_ENDPOINT": self.endpoint,
@@ -62,10 +61,7 @@ class S3:
             "S3_CA_BUNDLE": self.ca,
             "S3_TIMEOUT_SECONDS": str(TIMEOUT_SECONDS),
         }
-        try:
-            return Settings.read(environment)
-        except BadParameters as error:
-            raise ToolError(str(error)) from error
+        return Settings.read(environment)
 
     def data(self) -> dict[str, str]:
         """Return the data for the S3 Secret, omitting empty values."""
@@ -170,10 +166,10 @@ def s3_objects(s3: S3, own_repository: bool) -> list[Object]:
     return [_secret(S3_SECRET, s3.data()), config]
 
 
-def refuse_unmanaged(kube: Kube, objects: list[Object]) -> None:
+def refuse_unmanaged(kube: ObjectClient, objects: list[Object]) -> None:
     """Raise ToolError if one of the objects already exists and was not created by `tiphys install`."""
     for manifest in objects:
-        live = kube.find(manifest)
+        live = kube.find_object(manifest)
         if live is not None and not applyset.is_member(live, kube.namespace):
             raise ToolError(
                 f"{display_name(manifest)} in namespace {kube.namespace} was not created by `tiphys install`, so it "

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden
 from steps.clients.s3.settings import CONFIG_MAP as SETTINGS
-from tiphys.clients.objects import Kube, UnknownKind
-from tiphys.errors import Forbidden
+from tiphys.clients.objects import ObjectClient, UnknownKind
 from tiphys.install import applyset, artifacts, images, instance, node_permissions, ownership
 
 
@@ -49,7 +49,7 @@ class Existing:
         return ownership.helm_release(self.settings) if self.settings else ""
 
 
-def read(kube: Kube) -> Existing:
+def read(kube: ObjectClient) -> Existing:
     return Existing(
         find(kube, "v1", "ConfigMap", applyset.PARENT),
         find(kube, "v1", "ConfigMap", SETTINGS),
@@ -58,15 +58,15 @@ def read(kube: Kube) -> Existing:
     )
 
 
-def find(kube: Kube, api_version: str, kind: str, name: str) -> Object | None:
+def find(kube: ObjectClient, api_version: str, kind: str, name: str) -> Object | None:
     """Return an object, or None if it is missing or unreadable. The permission check reports unreadable objects."""
     try:
-        return kube.find({"apiVersion": api_version, "kind": kind, "metadata": {"name": name}})
+        return kube.find_object({"apiVersion": api_version, "kind": kind, "metadata": {"name": name}})
     except (Forbidden, UnknownKind):
         return None
 
 
-def is_first(kube: Kube, grant: node_permissions.Grant) -> bool:
+def is_first(kube: ObjectClient, grant: node_permissions.Grant) -> bool:
     """Return True only if it can be verified that Tiphys is not installed in any other namespace."""
     if not grant.is_visible or grant.names_taken:
         return False
@@ -86,7 +86,7 @@ def uses_own_repository(objects: list[Object]) -> bool:
     return any(reference and reference.get("configMap") == artifacts.CONFIG_MAP for reference in references)
 
 
-def has_other_workflows(kube: Kube) -> bool:
+def has_other_workflows(kube: ObjectClient) -> bool:
     """Return whether the namespace has Argo Workflows objects that are unrelated to Tiphys."""
     for kind in ("WorkflowTemplate", "CronWorkflow", "Workflow"):
         listed = kube.readable(ownership.ARGO, kind)

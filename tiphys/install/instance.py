@@ -13,7 +13,7 @@ from collections.abc import Iterable
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.workflows import INSTANCE_LABEL, instance_labels
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.errors import ToolError
 
 NONE = "none"
@@ -57,7 +57,7 @@ def id_of(objects: Iterable[Object]) -> str:
     return max((value for item in objects if item["kind"] == "WorkflowTemplate" for value in ids_of(item)), default="")
 
 
-def installed(kube: Kube) -> list[Object]:
+def installed(kube: ObjectClient) -> list[Object]:
     """Return the installed Tiphys WorkflowTemplates, CronWorkflows and Sensors, skipping unreadable kinds."""
     return kube.readable("argoproj.io/v1alpha1", *_KINDS, labels="app.kubernetes.io/part-of=tiphys")
 

@@ -5,34 +5,33 @@ from __future__ import annotations
 from contextlib import suppress
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import OVER, phase_of
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.model.policy.declared import CONFIG_MAP, Declarations
-from steps.cluster.model.resource import Cluster as InnoDBCluster
 from steps.cluster.state.join_guard import EVENT
 from steps.core.polling import poll
 from steps.orchestration.manifest import run_manifest
 from steps.orchestration.schedules.start import GUARD
-from tiphys.clients.cluster import Cluster
-from tiphys.errors import Forbidden, NotFound
+from tiphys.clients.user import UserClient
 
 _POLL_SECONDS = 1.0
 
 
-def guarded_clusters(api: Cluster) -> list[str]:
+def guarded_clusters(api: UserClient) -> list[str]:
     """Return the clusters whose members may have the event."""
     declarations = Declarations()
     with suppress(NotFound, Forbidden):
         declarations = Declarations.of(api.get("configmaps", CONFIG_MAP))
     try:
-        clusters = [declarations.apply(InnoDBCluster(each)) for each in api.list("innodbclusters")]
+        clusters = [declarations.apply(each) for each in api.clusters()]
     except (NotFound, Forbidden):
         return []
     return [each.name for each in clusters if each.labels.get(JOIN_GUARD) == "on" and each.server_count > 1]
 
 
-def remove_guard_events(api: Cluster, clusters: list[str], seconds: float) -> list[str]:
+def remove_guard_events(api: UserClient, clusters: list[str], seconds: float) -> list[str]:
     """Run `guard-joins remove=true` on each cluster. Return a note for each one that may have kept its events."""
     runs, removed = dict[str, str](), set[str]()
     with suppress(NotFound, Forbidden):

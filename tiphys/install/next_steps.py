@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
 from steps.clients.kube.metadata import Meta
 from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL, DRILLS_LABEL, GAME_DAY_LABEL, SCRATCH_LABEL
 from steps.cluster.model.policy.declared import CONFIG_MAP as DECLARED
 from steps.orchestration.incidents.targets import INCIDENTS_LABEL
 from tiphys.clients.declared import clusters_with_declared
-from tiphys.clients.objects import Kube
-from tiphys.errors import Forbidden, NotFound
+from tiphys.clients.objects import ObjectClient
 from tiphys.install import credentials, node_permissions
 from tiphys.install.pack import GITHUB, TLS, InstallOptions
 from tiphys.install.selection import Selection
@@ -81,7 +81,7 @@ def webhook(objects: list[Object], options: InstallOptions, example: str, *, is_
                 yield f"  (The secret for {options.repository} is in Secret {name}, key `secret`; see docs/webhook.md)"
 
 
-def find_clusters(kube: Kube) -> Clusters | None:
+def find_clusters(kube: ObjectClient) -> Clusters | None:
     """Return the MySQL clusters of the namespace, or None if they cannot be listed."""
     try:
         listed = clusters_with_declared(kube)

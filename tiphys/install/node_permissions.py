@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
-from tiphys.clients.objects import Kube
-from tiphys.errors import Forbidden
+from steps.clients.kube.errors import Forbidden
+from tiphys.clients.objects import ObjectClient
 from tiphys.install import ownership, parts
 
 RBAC = "rbac.authorization.k8s.io"
@@ -46,11 +46,11 @@ class Grant:
         return max(map(ownership.helm_release, self.objects), default="")
 
 
-def find(kube: Kube) -> Grant:
+def find(kube: ObjectClient) -> Grant:
     selector = f"{ownership.PART_OF}=tiphys"
     try:
-        bindings = kube.all(kube.resource(f"{RBAC}/v1", "ClusterRoleBinding"), selector)
-        roles = kube.all(kube.resource(f"{RBAC}/v1", "ClusterRole"), selector)
+        bindings = kube.objects_of(kube.resource(f"{RBAC}/v1", "ClusterRoleBinding"), selector)
+        roles = kube.objects_of(kube.resource(f"{RBAC}/v1", "ClusterRole"), selector)
     except Forbidden:
         return Grant(is_visible=False)
     plain = [binding for binding in bindings if binding["metadata"]["name"] in _NAMES]
@@ -60,9 +60,9 @@ def find(kube: Kube) -> Grant:
     return Grant(objects, names_taken=len(own) < len(plain))
 
 
-def may_manage(kube: Kube) -> bool:
+def may_manage(kube: ObjectClient) -> bool:
     """Return whether the user may change node permissions."""
-    return kube.is_allowed("patch", RBAC, "clusterrolebindings")
+    return kube.may("patch", "clusterrolebindings", group=RBAC)
 
 
 def command(verb: str, namespace: str) -> str:

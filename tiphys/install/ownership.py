@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
-from tiphys.clients.objects import Kube, display_name
+from tiphys.clients.objects import ObjectClient, display_name
 from tiphys.errors import ToolError
 from tiphys.install import applyset
 
@@ -47,7 +47,7 @@ def check(live: Object, namespace: str) -> None:
         raise NotOurs(f"{name} exists and is not part of Tiphys")
 
 
-def other_users(kube: Kube, bus: Object) -> list[str]:
+def other_users(kube: ObjectClient, bus: Object) -> list[str]:
     """Return the EventSources and Sensors that use `bus` but are not part of this installation, as ``Kind/name``."""
     clients = kube.readable(ARGO, "EventSource", "Sensor", namespace=bus["metadata"].get("namespace"))
     return [
@@ -58,6 +58,6 @@ def other_users(kube: Kube, bus: Object) -> list[str]:
     ]
 
 
-def is_shared_bus(kube: Kube, live: Object) -> bool:
+def is_shared_bus(kube: ObjectClient, live: Object) -> bool:
     """Return whether an object is an EventBus with clients outside this installation. Such a bus must be kept."""
     return live["kind"] == "EventBus" and bool(other_users(kube, live))

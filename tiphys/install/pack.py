@@ -14,7 +14,7 @@ import tiphys
 from eventsources.scopes import separate_tokens
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.errors import ToolError
 from tiphys.install import applyset, artifacts, images, instance, kustomize, parts, pod_values
 from tiphys.install.delegation import objects as delegation
@@ -251,9 +251,9 @@ def certificates(obj: Object) -> set[str]:
     return {webhook["serverCertSecret"]["name"] for webhook in endpoints if "serverCertSecret" in webhook}
 
 
-def load_saved_options(kube: Kube) -> InstallOptions:
+def load_saved_options(kube: ObjectClient) -> InstallOptions:
     """Return the saved installation options, or the defaults on a first install."""
-    live = kube.find(applyset.parent(kube.namespace, (), {}))
+    live = kube.find_object(applyset.parent(kube.namespace, (), {}))
     return InstallOptions.recall((live or {}).get("data") or {})
 
 

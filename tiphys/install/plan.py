@@ -8,10 +8,11 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Conflict, Forbidden, NotFound
 from steps.clients.kube.metadata import Meta
 from steps.clients.s3.settings import CONFIG_MAP as SETTINGS
-from tiphys.clients.objects import MANAGER, Kube, display_name
-from tiphys.errors import Conflict, Forbidden, NotFound, ToolError
+from steps.core.errors import StepError
+from tiphys.clients.objects import MANAGER, ObjectClient, display_name
 from tiphys.install import applyset, node_permissions, ownership
 
 CREATE, CHANGE, KEEP, DELETE = "created", "changed", "unchanged", "removed"
@@ -71,7 +72,12 @@ class Plan:
 
 
 def make_plan(
-    kube: Kube, objects: list[Object], *, force: bool, report: Callable[[int, int], None], leave_nodes: bool = False
+    kube: ObjectClient,
+    objects: list[Object],
+    *,
+    force: bool,
+    report: Callable[[int, int], None],
+    leave_nodes: bool = False,
 ) -> Plan:
     """Return a plan that applies `objects` and deletes any installed object that is not in `objects`.
 
@@ -82,21 +88,23 @@ def make_plan(
         leave_nodes: Whether to keep node permissions that are not among `objects`.
 
     Raises:
-        ToolError: An existing object is not part of this installation, or the API server rejects an object.
+        StepError: An existing object is not part of this installation, or the API server rejects an object.
     """
     desired = [applyset.member(manifest, kube.namespace) for manifest in objects]
     changes = compare(kube, desired, force=force, report=report)
-    parent = kube.find(applyset.parent(kube.namespace, (), {}))
+    parent = kube.find_object(applyset.parent(kube.namespace, (), {}))
     obsolete = stale(kube, parent, desired, leave_nodes=leave_nodes)
     retained = [change.wanted for change in obsolete if ownership.is_shared_bus(kube, change.wanted)]
     return Plan([*changes, *(change for change in obsolete if change.wanted not in retained)], parent, retained)
 
 
-def compare(kube: Kube, desired: list[Object], *, force: bool, report: Callable[[int, int], None]) -> list[Change]:
+def compare(
+    kube: ObjectClient, desired: list[Object], *, force: bool, report: Callable[[int, int], None]
+) -> list[Change]:
     """Return the change that applying each object would make.
 
     Raises:
-        ToolError: An existing object is not part of this installation, or the API server rejects an object.
+        StepError: An existing object is not part of this installation, or the API server rejects an object.
     """
     namespace_exists = has_namespace(kube)
 
@@ -105,7 +113,7 @@ def compare(kube: Kube, desired: list[Object], *, force: bool, report: Callable[
         try:
             return _plan_change(kube, manifest, namespace_exists or is_elsewhere, force)
         except ownership.NotOurs as error:
-            return error.message
+            return str(error)
 
     results = []
     with ThreadPoolExecutor(THREADS) as pool:
@@ -121,15 +129,20 @@ def compare(kube: Kube, desired: list[Object], *, force: bool, report: Callable[
     return [result for result in results if isinstance(result, Change)]
 
 
-def has_namespace(kube: Kube) -> bool:
+def has_namespace(kube: ObjectClient) -> bool:
     """Return whether the namespace exists. It is assumed to exist if the user may not read it."""
     try:
-        return kube.find({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": kube.namespace}}) is not None
+        return (
+            kube.find_object({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": kube.namespace}})
+            is not None
+        )
     except Forbidden:
         return True
 
 
-def stale(kube: Kube, parent: Object | None, desired: Iterable[Object], *, leave_nodes: bool = False) -> list[Change]:
+def stale(
+    kube: ObjectClient, parent: Object | None, desired: Iterable[Object], *, leave_nodes: bool = False
+) -> list[Change]:
     """Return a deletion for each installed object that is not in `desired`."""
 
     def identity(manifest: Object) -> tuple[str, ...]:
@@ -156,7 +169,7 @@ GIVEN = "tiphys.dev/given"
 """Annotation that marks an object with user-supplied values. Upgrades keep such objects, and uninstalls delete them."""
 
 
-def members(kube: Kube, kinds: Iterable[applyset.GroupKind], namespaces: Iterable[str] = ()) -> list[Object]:
+def members(kube: ObjectClient, kinds: Iterable[applyset.GroupKind], namespaces: Iterable[str] = ()) -> list[Object]:
     """Return the installed objects of the given kinds in the installation's namespace and in `namespaces`."""
     installed = []
     versions = kube.preferred()
@@ -167,7 +180,7 @@ def members(kube: Kube, kinds: Iterable[applyset.GroupKind], namespaces: Iterabl
         for resource in resources:
             for namespace in (kube.namespace, *(others if resource.namespaced else ())):
                 try:
-                    listed = kube.all(resource, selector, namespace)
+                    listed = kube.objects_of(resource, selector, namespace)
                 except NotFound:
                     continue
                 except Forbidden:
@@ -180,10 +193,10 @@ def members(kube: Kube, kinds: Iterable[applyset.GroupKind], namespaces: Iterabl
     return installed
 
 
-def _plan_change(kube: Kube, desired: Object, namespace_exists: bool, force: bool) -> Change:
+def _plan_change(kube: ObjectClient, desired: Object, namespace_exists: bool, force: bool) -> Change:
     # If the namespace does not exist yet, plan to create each namespaced object without a dry run, which would fail.
     in_namespace = kube.resource(desired["apiVersion"], desired["kind"]).namespaced
-    live = kube.find(desired) if namespace_exists or not in_namespace else None
+    live = kube.find_object(desired) if namespace_exists or not in_namespace else None
     if live is not None:
         ownership.check(live, kube.namespace)
         if desired["kind"] == "Namespace" and not applyset.owner(live):
@@ -198,12 +211,12 @@ def _plan_change(kube: Kube, desired: Object, namespace_exists: bool, force: boo
     try:
         after = kube.apply(desired, force=force, dry_run=True)
     except Conflict as error:
-        conflicts = tuple(f"{cause['field']}: {cause['message']}" for cause in error.causes) or (error.message,)
+        conflicts = tuple(f"{cause['field']}: {cause['message']}" for cause in error.causes) or (str(error),)
         # Repeat the dry run with `force`, so that the diff can show the result of overwriting the conflicting fields.
         # Do not catch errors from the forced dry run, because they cannot be field conflicts.
         after = kube.apply(desired, force=True, dry_run=True)
-    except ToolError as error:
-        raise type(error)(f"{display_name(desired)}: {error.message}") from error
+    except StepError as error:
+        raise type(error)(f"{display_name(desired)}: {error}") from error
     if live is None:
         return Change(CREATE, desired, None, after)
     is_same = _comparable(live) == _comparable(after)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.metadata import Meta
 from steps.core.polling import now, poll
-from tiphys.clients.objects import Kube, display_name
-from tiphys.errors import Forbidden
+from tiphys.clients.objects import ObjectClient, display_name
 
 PAUSE_SECONDS = 1.0
 _DEPLOYED = {"EventSource": "eventsource-name", "Sensor": "sensor-name", "Deployment": "app.kubernetes.io/name"}
@@ -24,7 +24,7 @@ TROUBLE_SECONDS = 90.0
 
 
 def watch(
-    kube: Kube,
+    kube: ObjectClient,
     objects: list[Object],
     seconds: float,
     settle_seconds: float = 0,
@@ -92,20 +92,20 @@ class Troubles:
         return lasting
 
 
-def failed_steps(kube: Kube) -> set[str]:
+def failed_steps(kube: ObjectClient) -> set[str]:
     """Return the names of the step pods that have failed."""
     try:
-        pods = kube.list("pods", "app.kubernetes.io/part-of=tiphys,workflows.argoproj.io/workflow")
+        pods = kube.all("pods", "app.kubernetes.io/part-of=tiphys,workflows.argoproj.io/workflow")
     except Forbidden:
         return set()
     return {pod["metadata"]["name"] for pod in pods if (pod.get("status") or {}).get("phase") == "Failed"}
 
 
-def _pods(kube: Kube, manifest: Object) -> list[Object]:
+def _pods(kube: ObjectClient, manifest: Object) -> list[Object]:
     """Return the pods of an Argo Events object, excluding terminating and evicted pods."""
     selector = f"{_POD_LABELS[manifest['kind']]}={manifest['metadata']['name']}"
     try:
-        pods = kube.all(kube.resource("v1", "Pod"), selector, manifest["metadata"].get("namespace"))
+        pods = kube.objects_of(kube.resource("v1", "Pod"), selector, manifest["metadata"].get("namespace"))
     except Forbidden:
         return []
     return [
@@ -133,8 +133,8 @@ def describe(objects: list[Object]) -> str:
     return ", ".join(display_name(item) for item in objects if item["kind"] in ("EventBus", *_DEPLOYED))
 
 
-def _describe_missing(kube: Kube, manifest: Object) -> str:
-    live = kube.find(manifest)
+def _describe_missing(kube: ObjectClient, manifest: Object) -> str:
+    live = kube.find_object(manifest)
     if live is None:
         return "it no longer exists"
     if manifest["kind"] != "Deployment" and (reason := unready(live)):
@@ -142,7 +142,7 @@ def _describe_missing(kube: Kube, manifest: Object) -> str:
     if label := _DEPLOYED.get(manifest["kind"]):
         resource = kube.resource("apps/v1", "Deployment")
         meta = manifest["metadata"]
-        deployments = kube.all(resource, f"{label}={meta['name']}", meta.get("namespace"))
+        deployments = kube.objects_of(resource, f"{label}={meta['name']}", meta.get("namespace"))
         expected = sum(int(deployment["spec"].get("replicas", 1)) for deployment in deployments)
         ready = sum(map(_ready_pods, deployments))
         if not deployments or ready < expected:

@@ -8,13 +8,14 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.workflows import CRON_LABEL
 from steps.core import polling
 from steps.core.runbook import is_endless
 from steps.core.text import join_names
-from tiphys.clients.objects import Kube, UnknownKind, display_name
-from tiphys.errors import Forbidden, NotFound, ToolError
+from tiphys.clients.objects import ObjectClient, UnknownKind, display_name
+from tiphys.errors import ToolError
 from tiphys.install import applyset, existing, node_permissions, order, ownership
 from tiphys.install.join_guards import guarded_clusters, remove_guard_events
 from tiphys.install.plan import THREADS, members
@@ -68,9 +69,9 @@ class Removal:
     guarded: tuple[str, ...] = ()
 
 
-def plan_removal(kube: Kube, *, keep_secrets: bool) -> Removal:
+def plan_removal(kube: ObjectClient, *, keep_secrets: bool) -> Removal:
     """Plan an uninstall. Raise ToolError if the namespace has no installation."""
-    parent = kube.find(applyset.parent(kube.namespace, (), {}))
+    parent = kube.find_object(applyset.parent(kube.namespace, (), {}))
     if parent is None:
         if release := existing.read(kube).helm_release:
             raise ToolError(
@@ -104,7 +105,7 @@ def plan_removal(kube: Kube, *, keep_secrets: bool) -> Removal:
     return Removal(to_delete, kept, others, tuple(notes), tuple(guarded_clusters(kube)))
 
 
-def all_objects(kube: Kube) -> list[str]:
+def all_objects(kube: ObjectClient) -> list[str]:
     """Return the user-created objects in the namespace, as ``Kind/name``.
 
     Objects with an owner are omitted, because Kubernetes deletes them with their owner.
@@ -115,7 +116,7 @@ def all_objects(kube: Kube) -> list[str]:
             if not resource.namespaced or "list" not in resource.verbs or resource.kind in _TRANSIENT_KINDS:
                 continue
             try:
-                listed = kube.all(resource)
+                listed = kube.objects_of(resource)
             except (NotFound, Forbidden):
                 continue
             for item in listed:
@@ -125,7 +126,7 @@ def all_objects(kube: Kube) -> list[str]:
     return sorted(names)
 
 
-def blocking_work(kube: Kube) -> list[str]:
+def blocking_work(kube: ObjectClient) -> list[str]:
     """Return the reasons not to uninstall yet: active runs, and drill changes that have not been undone."""
     lines = [f"run {run['metadata']['name']} has not ended" for run in _active_runs(kube) if not _is_permanent(run)]
     with contextlib.suppress(NotFound):
@@ -137,7 +138,7 @@ def blocking_work(kube: Kube) -> list[str]:
     return lines
 
 
-def blocking_drains(kube: Kube) -> list[str]:
+def blocking_drains(kube: ObjectClient) -> list[str]:
     """Return the reasons not to revoke node permissions yet.
 
     The possible reasons are active drains, and drill changes that the `reap` runbook has not undone yet.
@@ -152,11 +153,13 @@ def blocking_drains(kube: Kube) -> list[str]:
     return lines
 
 
-def _active_runs(kube: Kube) -> list[Object]:
+def _active_runs(kube: ObjectClient) -> list[Object]:
     """Return the unfinished runs, excluding unrelated workflows that do not depend on Tiphys."""
     try:
-        runs = kube.all(kube.resource("argoproj.io/v1alpha1", "Workflow"), "workflows.argoproj.io/completed!=true")
-        templates = kube.all(kube.resource("argoproj.io/v1alpha1", "WorkflowTemplate"))
+        runs = kube.objects_of(
+            kube.resource("argoproj.io/v1alpha1", "Workflow"), "workflows.argoproj.io/completed!=true"
+        )
+        templates = kube.objects_of(kube.resource("argoproj.io/v1alpha1", "WorkflowTemplate"))
     except (NotFound, UnknownKind):
         return []
     others = {template["metadata"]["name"] for template in templates if not _uses_tiphys(template)}
@@ -195,7 +198,7 @@ def _starts_guards(item: Object) -> bool:
     return item["kind"] == "Workflow" or display_name(item) == "CronWorkflow/schedule-binlogs"
 
 
-def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> None:
+def execute(kube: ObjectClient, removal: Removal, *, seconds: float, report: Report) -> None:
     """Delete the objects.
 
     Raises:
@@ -214,7 +217,12 @@ def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> 
 
 
 def delete_objects(
-    kube: Kube, objects: list[Object], deadline: float, report: Report, *, retry_command: str = "tiphys uninstall"
+    kube: ObjectClient,
+    objects: list[Object],
+    deadline: float,
+    report: Report,
+    *,
+    retry_command: str = "tiphys uninstall",
 ) -> None:
     """Delete objects, and wait until the objects that Argo Events created for them are gone too.
 
@@ -232,7 +240,7 @@ def delete_objects(
         )
 
 
-def dependants(kube: Kube, deleted: list[Object]) -> list[Object]:
+def dependants(kube: ObjectClient, deleted: list[Object]) -> list[Object]:
     """Return the objects that the `deleted` objects left behind, including an event bus's volume claims."""
     listed = []
     for namespace in sorted({item["metadata"].get("namespace") or kube.namespace for item in deleted}):
@@ -276,16 +284,16 @@ def wait_until_gone(find_remaining: Callable[[], list[Object]], deadline: float,
 
 
 def _remove(
-    kube: Kube, group: list[Object], deadline: float, report: Report, retry_command: str = "tiphys uninstall"
+    kube: ObjectClient, group: list[Object], deadline: float, report: Report, retry_command: str = "tiphys uninstall"
 ) -> None:
     with ThreadPoolExecutor(THREADS) as pool:
-        list(pool.map(kube.delete, group))
+        list(pool.map(kube.delete_object, group))
         remaining = list(group)
 
         def find_remaining() -> list[Object]:
             present = [
                 item
-                for item, live in zip(remaining, pool.map(kube.find, remaining), strict=True)
+                for item, live in zip(remaining, pool.map(kube.find_object, remaining), strict=True)
                 if _is_same(item, live)
             ]
             for item in remaining:

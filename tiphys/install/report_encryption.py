@@ -9,7 +9,7 @@ import yaml
 from steps.clients.kube.api import Object
 from steps.clients.s3.settings import SECRET
 from steps.core.documents import lookup
-from tiphys.clients.objects import MANAGER, Kube
+from tiphys.clients.objects import MANAGER, ObjectClient
 from tiphys.install import applyset, artifacts, credentials, existing
 from tiphys.yaml_text import as_yaml
 
@@ -39,7 +39,7 @@ def encryption_options(settings: Mapping[str, str], endpoint: str) -> Object | N
     return {"enableEncryption": True, "kmsKeyId": key}
 
 
-def follow_settings(kube: Kube, s3_objects: list[Object], settings: Object | None) -> list[Object]:
+def follow_settings(kube: ObjectClient, s3_objects: list[Object], settings: Object | None) -> list[Object]:
     """Return `s3_objects` with the options of the live ConfigMap `settings` in the artifact repository.
 
     If the install has no S3 options, return the repository of an earlier install, provided that it must change.
@@ -55,7 +55,7 @@ def follow_settings(kube: Kube, s3_objects: list[Object], settings: Object | Non
     return changed
 
 
-def _installed_repositories(kube: Kube) -> Iterator[Object]:
+def _installed_repositories(kube: ObjectClient) -> Iterator[Object]:
     """Yield the ConfigMaps of the repositories that an earlier install wrote, unless someone has edited them."""
     for name in (credentials.REPOSITORIES, artifacts.CONFIG_MAP):
         live = existing.find(kube, "v1", "ConfigMap", name)

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.s3.settings import SECRET
-from tiphys.clients.objects import Kube
-from tiphys.errors import Forbidden, NotFound, ToolError
+from tiphys.clients.objects import ObjectClient
+from tiphys.errors import ToolError
 from tiphys.install import applyset, artifacts, credentials, existing, images, instance, node_permissions, ownership
 from tiphys.install.existing import Existing
 from tiphys.install.pack import GITHUB, SIZES, TLS, InstallOptions
@@ -52,7 +53,7 @@ class Selection:
 
 
 def select(
-    kube: Kube, found: Existing, requested: InstallOptions, parts: Parts, s3: credentials.S3 | None
+    kube: ObjectClient, found: Existing, requested: InstallOptions, parts: Parts, s3: credentials.S3 | None
 ) -> Selection:
     """Return the options for an install. Omitted options keep their current values.
 
@@ -77,7 +78,7 @@ def select(
         node_permissions=nodes,
         suffixed=not found.grant.has_plain_names,
         own_repository=_needs_own_repository(kube, found, s3, is_first),
-        own_bus=not events or _may_own_bus(kube.in_namespace(events_namespace), kube.namespace),
+        own_bus=not events or _may_own_bus(kube.within(events_namespace), kube.namespace),
         own_namespace=_may_own_namespace(kube),
         repository_missing=s3 is None and not existing.find(kube, "v1", "ConfigMap", artifacts.CONFIG_MAP),
     )
@@ -105,14 +106,14 @@ def _merged(requested: InstallOptions, saved: InstallOptions) -> InstallOptions:
     )
 
 
-def _with_installed_events(kube: Kube, options: InstallOptions) -> InstallOptions:
+def _with_installed_events(kube: ObjectClient, options: InstallOptions) -> InstallOptions:
     """Return `options` updated with the event settings of an existing Helm or Kustomize installation."""
     binding = existing.find(kube, f"{node_permissions.RBAC}/v1", "RoleBinding", "tiphys-events")
     namespaces = {subject.get("namespace", "") for subject in (binding or {}).get("subjects") or []}
     return replace(options, events=binding is not None, events_namespace=max(namespaces - {kube.namespace}, default=""))
 
 
-def _events(kube: Kube, saved: InstallOptions, parts: Parts) -> tuple[bool, str]:
+def _events(kube: ObjectClient, saved: InstallOptions, parts: Parts) -> tuple[bool, str]:
     """Return whether to install the events part, and the namespace of the shared bus ("" if there is none)."""
     if parts.kit or parts.events is False:
         return False, ""
@@ -128,7 +129,7 @@ def _needing_events(requested: InstallOptions) -> str:
     return "--github" if requested.repository else f"--overlay {names[0]}" if names else ""
 
 
-def _nodes(kube: Kube, found: Existing, parts: Parts) -> tuple[bool, bool]:
+def _nodes(kube: ObjectClient, found: Existing, parts: Parts) -> tuple[bool, bool]:
     """Return two flags: whether to apply the node permissions, and whether to leave existing ones untouched."""
     if parts.node_permissions:
         return True, False
@@ -139,7 +140,7 @@ def _nodes(kube: Kube, found: Existing, parts: Parts) -> tuple[bool, bool]:
     return found.grant.exists and parts.node_permissions is None, False
 
 
-def _needs_own_repository(kube: Kube, found: Existing, s3: credentials.S3 | None, is_first: bool) -> bool:
+def _needs_own_repository(kube: ObjectClient, found: Existing, s3: credentials.S3 | None, is_first: bool) -> bool:
     """Return whether to store reports in the tiphys-artifacts repository instead of the namespace's default."""
     default = existing.find(kube, "v1", "ConfigMap", credentials.REPOSITORIES)
     if default is not None and applyset.is_member(default, kube.namespace):
@@ -151,7 +152,7 @@ def _needs_own_repository(kube: Kube, found: Existing, s3: credentials.S3 | None
     return s3 is not None and (default is not None or existing.has_other_workflows(kube))
 
 
-def _may_own_bus(events: Kube, namespace: str) -> bool:
+def _may_own_bus(events: ObjectClient, namespace: str) -> bool:
     if events.namespace != namespace:
         return False
     bus = existing.find(events, ownership.ARGO, "EventBus", "default")
@@ -163,19 +164,19 @@ def _may_own_bus(events: Kube, namespace: str) -> bool:
     return True
 
 
-def _may_own_namespace(kube: Kube) -> bool:
+def _may_own_namespace(kube: ObjectClient) -> bool:
     try:
-        live = kube.find({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": kube.namespace}})
+        live = kube.find_object({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": kube.namespace}})
     except Forbidden:
         return False
     if live is None:
         return True
     if applyset.owner(live) not in ("", applyset.set_id(kube.namespace)):
         return False
-    return kube.is_allowed("patch", "", "namespaces")
+    return kube.may("patch", "namespaces")
 
 
-def _s3_port(kube: Kube, s3: credentials.S3 | None) -> int:
+def _s3_port(kube: ObjectClient, s3: credentials.S3 | None) -> int:
     if s3 is not None:
         return s3.port
     try:

@@ -4,14 +4,15 @@ import os
 
 from steps.clients.kube.api import Object
 from steps.clients.s3.gateway import NAME
+from steps.core.errors import StepError
 from steps.core.polling import poll
-from tiphys.clients.objects import Kube, temporary_pod
+from tiphys.clients.objects import ObjectClient, temporary_pod
 from tiphys.errors import ToolError
 
 
-def find_denied_gateway(kube: Kube) -> Object | None:
+def find_denied_gateway(kube: ObjectClient) -> Object | None:
     """Return the gateway's pod if its proxy has exited because it cannot write to the volume."""
-    for pod in kube.list("pods", f"app.kubernetes.io/name={NAME}"):
+    for pod in kube.all("pods", f"app.kubernetes.io/name={NAME}"):
         for status in (pod.get("status") or {}).get("containerStatuses") or []:
             ended = status["state"].get("terminated") or status.get("lastState", {}).get("terminated") or {}
             if ended.get("exitCode") == os.EX_NOPERM and "running" not in status["state"]:
@@ -19,7 +20,7 @@ def find_denied_gateway(kube: Kube) -> Object | None:
     return None
 
 
-def change_owner(kube: Kube, gateway: Object) -> None:
+def change_owner(kube: ObjectClient, gateway: Object) -> None:
     """Change the owner of the volume's top folder in a temporary pod. A claim of the user's own is never changed."""
     spec = gateway["spec"]
     claim, user = spec["volumes"][0]["persistentVolumeClaim"]["claimName"], spec["securityContext"].get("runAsUser")
@@ -39,8 +40,8 @@ def change_owner(kube: Kube, gateway: Object) -> None:
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": labels}, "spec": spec}
     try:
         with temporary_pod(kube, pod):
-            phases = (((kube.find(pod) or {}).get("status") or {}).get("phase") for _ in poll(60, interval=0.5))
+            phases = (((kube.find_object(pod) or {}).get("status") or {}).get("phase") for _ in poll(60, interval=0.5))
             if next((phase for phase in phases if phase in ("Succeeded", "Failed")), "") != "Succeeded":
                 raise ToolError("it failed or did not start")
-    except ToolError as error:
-        raise ToolError(f"{problem}. A pod could not do that: {error.message}") from None
+    except StepError as error:
+        raise ToolError(f"{problem}. A pod could not do that: {error}") from None

@@ -17,7 +17,7 @@ from steps.backups.pruning.candidates import candidates_of
 from steps.clients.kube.api import Object
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectUnreadable
-from steps.cluster.model.resource import Cluster as InnoDBCluster
+from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused
 from steps.core.text import counted
 from steps.runbooks.prune_backups.step import ownership_of, plan_backups, read_rules
@@ -41,7 +41,7 @@ def decisions(
         read: The runs that are currently reading each backup, by backup name.
         bucket: The catalog's bucket, from which adoptions and remembered rules are read.
     """
-    by_name = {str(item["metadata"]["name"]): InnoDBCluster(item) for item in clusters}
+    by_name = {str(item["metadata"]["name"]): Cluster(item) for item in clusters}
     decided: dict[str, Decision] = {}
     for cluster, backup_namespace in sorted({(item.cluster, item.namespace) for item in catalog.backups}):
         rules = read_rules(by_name.get(cluster) if backup_namespace == namespace else None, {})

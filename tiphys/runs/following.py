@@ -19,6 +19,7 @@ from rich.text import Text
 from rich.tree import Tree
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import NotFound, Unreachable
 from steps.clients.kube.failures import NOTIFY, next_of
 from steps.clients.kube.workflows import OVER, outputs_of
 from steps.core import advice
@@ -36,8 +37,8 @@ from tiphys.argo.nodes import (
     waits_for,
     working_steps,
 )
-from tiphys.clients.cluster import Cluster
-from tiphys.errors import NotFound, ToolError, Unreachable
+from tiphys.clients.user import UserClient
+from tiphys.errors import ToolError
 from tiphys.runs.log_lines import PROGRESS, StepMessage
 from tiphys.runs.results import FOR_PROGRAMS, STYLES, is_listed, next_lines
 from tiphys.runs.step_messages import StepMessages
@@ -80,7 +81,7 @@ class Display(Protocol):
 
 
 def follow(
-    cluster: Cluster,
+    cluster: UserClient,
     name: str,
     *,
     timeout: float | None,
@@ -97,7 +98,7 @@ def follow(
         check: Function that gets the finished run before it is shown, and raises an error if it is the wrong one.
 
     Raises:
-        ToolError: The run did not end in time, or the API server was unreachable for too long.
+        StepError: The run did not end in time, or the API server was unreachable for too long.
     """
     seconds = math.inf if timeout is None else timeout
     last_response = 0.0
@@ -126,7 +127,7 @@ def follow(
             except Unreachable as error:
                 if elapsed - last_response > (OUTAGE_SECONDS if workflow else appear):
                     raise Unreachable(
-                        f"{error.message}. This does not stop a run, which continues in the cluster. Follow it with "
+                        f"{error}. This does not stop a run, which continues in the cluster. Follow it with "
                         f"`tiphys wait {name} -n {cluster.namespace}`"
                     ) from error
         raise ToolError(_describe_timeout(name, workflow, seconds, f"{name} -n {cluster.namespace}"))

@@ -10,21 +10,23 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.parallel import map_ahead
 from steps.clients.s3.retry import ObjectNotFound
 from steps.cluster.model.origin import describe_origin
+from steps.core.errors import StepError
 from steps.core.text import WIDTH
 from steps.orchestration.notify.run import Run
 from steps.orchestration.run_record import FOLDER, RunRecord, is_change, record_of
-from tiphys.clients.cluster import Cluster
 from tiphys.clients.s3 import bucket_of
-from tiphys.errors import ToolError
+from tiphys.clients.user import UserClient
 from tiphys.runs.listing import table
 
 Entry = tuple[RunRecord, bool]
 """A record, and whether it was read from the bucket."""
 
 
-def read_history(cluster: Cluster, only: str | None, limit: int, endpoint: str | None) -> tuple[list[Entry], list[str]]:
+def read_history(
+    cluster: UserClient, only: str | None, limit: int, endpoint: str | None
+) -> tuple[list[Entry], list[str]]:
     """Return the newest changes, and the reasons why some may be missing. A stored record replaces its Workflow's."""
-    runs = [run for run in map(Run, cluster.list("workflows")) if is_change(run) and only in (None, run.cluster)]
+    runs = [run for run in map(Run, cluster.all("workflows")) if is_change(run) and only in (None, run.cluster)]
     entries = {record.key: (record, False) for record in map(record_of, runs)}
     problems: list[str] = []
 
@@ -40,8 +42,8 @@ def read_history(cluster: Cluster, only: str | None, limit: int, endpoint: str |
             folder = "/".join(filter(None, [FOLDER, cluster.namespace, only]))
             for found in map_ahead(lambda key: read(bucket, key), _newest(bucket.keys(f"{folder}/"), limit)):
                 entries |= found
-    except ToolError as error:
-        problems.append(error.message)
+    except StepError as error:
+        problems.append(str(error))
     return [entries[key] for key in _newest(entries, limit)], problems
 
 

@@ -8,11 +8,12 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden, NotFound, Unreachable
 from steps.clients.kube.workflows import arguments_of, template_of
 from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.core.polling import poll
-from tiphys.clients.cluster import Cluster, safe
-from tiphys.errors import Forbidden, NotFound, ToolError, Unreachable
+from tiphys.clients.user import UserClient, safe
+from tiphys.errors import ToolError
 from tiphys.runs.undelivered import other_request
 
 CONFLICT_SECONDS = 10.0
@@ -25,14 +26,14 @@ def normalize_key(typed: str) -> str:
     return re.sub("[_.]", "-", unquoted.lower())
 
 
-def resolve_name(cluster: Cluster, typed: str) -> str:
+def resolve_name(cluster: UserClient, typed: str) -> str:
     """Return the name of a run whose key may be written as it was sent."""
     # Kubernetes allows dots in a name, so a run that was not started by an event may have them.
     is_exact = "." in typed and find_run(cluster, typed) is not None
     return typed if is_exact else normalize_key(typed)
 
 
-def find_run(cluster: Cluster, name: str) -> Object | None:
+def find_run(cluster: UserClient, name: str) -> Object | None:
     """Return a run, or None if it does not exist or the user may not read it."""
     with suppress(NotFound, Forbidden):
         return cluster.get("workflows", safe(name, "run"))
@@ -55,7 +56,7 @@ def require_same_request(run: Object, template: str, values: Mapping[str, str], 
         )
 
 
-def require_one_request(cluster: Cluster, run: Object, seconds: float) -> None:
+def require_one_request(cluster: UserClient, run: Object, seconds: float) -> None:
     """Raise ToolError if a different request has used the key of `run`, whose result may then not be the caller's.
 
     Args:
@@ -75,4 +76,4 @@ def require_one_request(cluster: Cluster, run: Object, seconds: float) -> None:
                 )
     except (Forbidden, Unreachable) as error:
         if may_have_key:
-            print(f"Warning: {name} may belong to an earlier request with its key: {error.message}", file=sys.stderr)
+            print(f"Warning: {name} may belong to an earlier request with its key: {error}", file=sys.stderr)

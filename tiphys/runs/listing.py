@@ -17,7 +17,7 @@ from steps.core.text import WIDTH
 from steps.core.timestamps import parse_time
 from tiphys.argo.nodes import cause_of, compact_duration, phase_of, seconds_of, waits_for
 from tiphys.argo.rules import describe_values, rules_by_parameter
-from tiphys.clients.cluster import is_internal
+from tiphys.clients.user import is_internal
 
 ABOUT, LINE = "tiphys.dev/about", "workflows.argoproj.io/description"
 TITLE = "workflows.argoproj.io/title"

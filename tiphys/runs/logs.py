@@ -7,11 +7,13 @@ import threading
 from collections.abc import Callable
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import NotFound
 from steps.clients.kube.workflows import OVER, nodes_of
+from steps.core.errors import StepError
 from steps.core.polling import poll
 from tiphys.argo.nodes import phase_of, pod_name, positions, step_name
-from tiphys.clients.cluster import Cluster
-from tiphys.errors import NotFound, ToolError
+from tiphys.clients.user import UserClient
+from tiphys.errors import ToolError
 from tiphys.runs.log_lines import without_executor
 
 POLL_SECONDS = 0.5
@@ -41,13 +43,13 @@ def steps_with_pods(workflow: Object, only: str | None) -> list[tuple[str, str, 
     return [(name, pod_name(workflow, node), node.get("phase") != "Pending") for name, node in steps]
 
 
-def print_logs(cluster: Cluster, name: str, only: str | None, write: Write) -> None:
+def print_logs(cluster: UserClient, name: str, only: str | None, write: Write) -> None:
     for step, pod, started in steps_with_pods(cluster.workflow(name), only):
         if started:
             _stream(cluster, step, pod, write, follow=False)
 
 
-def follow_logs(cluster: Cluster, name: str, only: str | None, write: Write) -> None:
+def follow_logs(cluster: UserClient, name: str, only: str | None, write: Write) -> None:
     """Stream the logs until the run ends. Lines from parallel steps are interleaved."""
     streams: dict[str, threading.Thread] = {}
     lock = threading.Lock()
@@ -70,7 +72,7 @@ def follow_logs(cluster: Cluster, name: str, only: str | None, write: Write) -> 
         thread.join(timeout=GONE_SECONDS)
 
 
-def _stream(cluster: Cluster, step: str, pod: str, write: Write, *, follow: bool) -> None:
+def _stream(cluster: UserClient, step: str, pod: str, write: Write, *, follow: bool) -> None:
     written = 0
     for _ in poll(GONE_SECONDS if follow else 0, interval=POLL_SECONDS):
         try:
@@ -81,7 +83,7 @@ def _stream(cluster: Cluster, step: str, pod: str, write: Write, *, follow: bool
             return
         except NotFound:
             reason = f"(no log: pod {pod} was deleted)"
-        except (ToolError, OSError) as error:
+        except (StepError, OSError) as error:
             # The container has not started, or the connection broke. The retry skips the lines already printed.
             reason = f"(no log: {error})"
         except Exception as error:  # urllib3 errors do not derive from OSError

@@ -16,9 +16,9 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_objects
 from steps.core.errors import StepError
 from tiphys.argo.nodes import phase_of
-from tiphys.clients.cluster import Cluster, safe
 from tiphys.clients.keyring import read_keyring
 from tiphys.clients.s3 import reports_bucket
+from tiphys.clients.user import UserClient, safe
 from tiphys.errors import ToolError
 
 REPORT_NAMES = ("report", "junit")
@@ -63,7 +63,7 @@ def written(option: str) -> Iterator[None]:
         ) from error
 
 
-def fetch(cluster: Cluster, workflow: Object, folder: Path, endpoint: str | None = None) -> list[Path]:
+def fetch(cluster: UserClient, workflow: Object, folder: Path, endpoint: str | None = None) -> list[Path]:
     """Download a run's report into a folder, and return the files.
 
     Raises:
@@ -95,7 +95,7 @@ def fetch(cluster: Cluster, workflow: Object, folder: Path, endpoint: str | None
     return _with_row_values(cluster, paths)
 
 
-def fetch_stored(cluster: Cluster, name: str, folder: Path, endpoint: str | None = None) -> list[Path]:
+def fetch_stored(cluster: UserClient, name: str, folder: Path, endpoint: str | None = None) -> list[Path]:
     """Download the report of a run whose Workflow is gone, and return its files, if the bucket has any.
 
     If several runs have had this name, the newest report is used.
@@ -119,7 +119,7 @@ def _is_report(key: str) -> bool:
     return PurePosixPath(key).name.startswith(REPORT_NAMES)
 
 
-def _with_row_values(cluster: Cluster, paths: list[Path]) -> list[Path]:
+def _with_row_values(cluster: UserClient, paths: list[Path]) -> list[Path]:
     """Replace the encrypted file with its content. Without the key, only print a warning."""
     sealed = next((path for path in paths if path.name == SEALED), None)
     if sealed is None:
@@ -127,7 +127,7 @@ def _with_row_values(cluster: Cluster, paths: list[Path]) -> list[Path]:
     try:
         with written("--out"):
             opened = open_files(sealed, read_keyring(cluster, "it is encrypted"))
-    except (StepError, ToolError) as error:
+    except StepError as error:
         click.echo(f"Warning: The report lacks its row values, because {SEALED} cannot be opened: {error}", err=True)
         return paths
     sealed.unlink()

@@ -8,22 +8,22 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Conflict
 from steps.clients.kube.retry import TRIES, retry_or_raise_conflict
 from steps.clients.kube.workflows import has_not_started, is_over, phase_of, resume_patch
 from steps.cluster.model.people import APPROVED_BY
-from steps.core.errors import BadParameters
-from tiphys.clients.cluster import Cluster
-from tiphys.errors import Conflict, ToolError
+from tiphys.clients.user import UserClient
+from tiphys.errors import ToolError
 
 
-def resume(cluster: Cluster, name: str, answers: Mapping[str, str]) -> None:
+def resume(cluster: UserClient, name: str, answers: Mapping[str, str]) -> None:
     """Resume every suspended step of a run.
 
     Args:
         answers: Values for the parameters that the suspended steps ask for.
 
     Raises:
-        ToolError: No step is suspended, a value is unknown, invalid or missing, or permission is denied.
+        StepError: No step is suspended, a value is unknown, invalid or missing, or permission is denied.
     """
 
     def answer() -> None:
@@ -34,15 +34,13 @@ def resume(cluster: Cluster, name: str, answers: Mapping[str, str]) -> None:
 
     try:
         retry_or_raise_conflict(answer)
-    except BadParameters as error:
-        raise ToolError(str(error)) from error
     except Conflict as error:
         raise ToolError(
             f"run {name} was not resumed, because it kept changing ({TRIES} attempts); try again"
         ) from error
 
 
-def stop(cluster: Cluster, name: str, shutdown: str) -> str:
+def stop(cluster: UserClient, name: str, shutdown: str) -> str:
     """Ask Argo to end a run, and return the shutdown strategy that was used.
 
     A run that is still waiting for a lock is always terminated. It has nothing to clean up, and Argo would not act on
@@ -53,7 +51,7 @@ def stop(cluster: Cluster, name: str, shutdown: str) -> str:
         shutdown: ``Stop``, which still runs the exit handler, or ``Terminate``.
 
     Raises:
-        ToolError: The run has ended or is being terminated, or permission is denied.
+        StepError: The run has ended or is being terminated, or permission is denied.
     """
 
     def change() -> str:

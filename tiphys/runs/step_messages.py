@@ -9,12 +9,13 @@ from textwrap import fill
 from urllib3.exceptions import HTTPError
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Unreachable
 from steps.clients.kube.pods import backoff_reason
 from steps.clients.kube.workflows import outputs_of
+from steps.core.errors import StepError
 from steps.core.text import WIDTH
 from tiphys.argo.nodes import Row, rows, waits_for
-from tiphys.clients.cluster import Cluster
-from tiphys.errors import ToolError, Unreachable
+from tiphys.clients.user import UserClient
 from tiphys.runs.log_lines import StepMessage, error_in, newest, warnings_in
 from tiphys.runs.waits import read_waits
 
@@ -44,7 +45,7 @@ class StepMessages:
         errors: The error message of each step that has failed or whose pod cannot start.
     """
 
-    cluster: Cluster
+    cluster: UserClient
     latest: dict[str, StepMessage] = field(default_factory=dict)
     errors: dict[str, str] = field(default_factory=dict)
     _notices: dict[str, bool] = field(default_factory=dict, init=False)
@@ -105,7 +106,7 @@ class StepMessages:
             # The API server asks the pod's node for the log, so this is also the slow answer for a lost node.
             self._last_read[row.id] = time.monotonic() + UNREACHABLE_SECONDS
             return []
-        except (ToolError, HTTPError, OSError):
+        except (StepError, HTTPError, OSError):
             return []
 
     def _start_problem(self, row: Row) -> str:
@@ -115,5 +116,5 @@ class StepMessages:
             )
         except Unreachable:
             raise
-        except ToolError:
+        except StepError:
             return ""

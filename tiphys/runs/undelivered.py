@@ -6,27 +6,27 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden, NotFound, Unreachable
 from steps.core.text import wrapped
 from steps.runbooks.reap.dead_letters import DROPPED, LABEL, DeadLetter, dropped_count, matches_run, read
-from tiphys.clients.cluster import ARGO, Cluster, path_to
-from tiphys.errors import Forbidden, NotFound, ToolError, Unreachable
+from tiphys.clients.user import UserClient
+from tiphys.errors import ToolError
 from tiphys.runs.printed import submit_command
 
 
-def dead_letters(cluster: Cluster, namespace: str = "") -> list[DeadLetter]:
+def dead_letters(cluster: UserClient, namespace: str = "") -> list[DeadLetter]:
     """Return the records of accepted events that have still not started a run (dead letters), oldest first.
 
     `namespace` defaults to `cluster.namespace`.
     """
-    namespace = namespace or cluster.namespace
-    path = path_to("configmaps", namespace)
-    letters = [read(item) for item in cluster.call("GET", path, query={"labelSelector": LABEL})["items"]]
-    runs = cluster.call("GET", f"{ARGO}/namespaces/{namespace}/workflows")["items"] if letters else []
+    kube = cluster.within(namespace or cluster.namespace)
+    letters = [read(item) for item in kube.all("configmaps", LABEL)]
+    runs = kube.all("workflows") if letters else []
     lost = [item for item in letters if not any(matches_run(item, run) for run in runs)]
     return sorted(lost, key=lambda item: (item.since, item.name))
 
 
-def require_no_letter(cluster: Cluster, run: str) -> None:
+def require_no_letter(cluster: UserClient, run: str) -> None:
     """Raise ToolError with the reason if the event that should have started `run` has become a dead letter."""
     with suppress(Forbidden, Unreachable):
         if letters := _letters_for(cluster, run):
@@ -36,7 +36,7 @@ def require_no_letter(cluster: Cluster, run: str) -> None:
             raise ToolError(_plain(f"{run} was not started. Its event of {letter.since} {why}. {see}"))
 
 
-def other_request(cluster: Cluster, run: Object) -> DeadLetter | None:
+def other_request(cluster: UserClient, run: Object) -> DeadLetter | None:
     """Return the dead letter of a request that has the key of `run`, but is not the request that started it."""
     metadata = run["metadata"]
     for letter in _letters_for(cluster, metadata["name"]):
@@ -46,13 +46,13 @@ def other_request(cluster: Cluster, run: Object) -> DeadLetter | None:
     return None
 
 
-def _letters_for(cluster: Cluster, run: str) -> list[DeadLetter]:
-    return [each for each in map(read, cluster.list("configmaps", LABEL)) if each.workflow == run]
+def _letters_for(cluster: UserClient, run: str) -> list[DeadLetter]:
+    return [each for each in map(read, cluster.all("configmaps", LABEL)) if each.workflow == run]
 
 
-def dropped(cluster: Cluster, *, reset: bool = False) -> int:
+def dropped(cluster: UserClient, *, reset: bool = False) -> int:
     """Return the number of dead letters that were deleted because there were too many."""
-    path, count = path_to("configmaps", cluster.namespace, DROPPED), 0
+    path, count = cluster.path("configmaps", DROPPED), 0
     with suppress(NotFound, Forbidden):
         counter = cluster.call("GET", path)
         if (count := dropped_count(counter)) and reset:
@@ -60,8 +60,8 @@ def dropped(cluster: Cluster, *, reset: bool = False) -> int:
     return count
 
 
-def forget(cluster: Cluster, name: str) -> None:
-    cluster.call("DELETE", path_to("configmaps", cluster.namespace, name))
+def forget(cluster: UserClient, name: str) -> None:
+    cluster.delete("configmaps", name)
 
 
 def lines(letters: Sequence[DeadLetter], namespace: str = "") -> list[str]:

@@ -6,15 +6,15 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import NOT_COMPLETED, is_over
 from steps.orchestration.stuck.lost import lost_steps
 from steps.orchestration.stuck.waits import awaited_locks, why_waiting
-from tiphys.clients.cluster import Cluster
-from tiphys.errors import Forbidden
+from tiphys.clients.user import UserClient
 
 
-def read_waits(cluster: Cluster, runs: Sequence[Object]) -> dict[str, str]:
+def read_waits(cluster: UserClient, runs: Sequence[Object]) -> dict[str, str]:
     """Return the reason of each run that waits, by name, as far as the user's permissions allow."""
     unfinished = [run for run in runs if not is_over(run)]
     if not unfinished:
@@ -26,8 +26,8 @@ def read_waits(cluster: Cluster, runs: Sequence[Object]) -> dict[str, str]:
     return {name: reason for name, reason in reasons.items() if reason}
 
 
-def _list(cluster: Cluster, resource: str, labels: str = "") -> list[Object]:
+def _list(cluster: UserClient, resource: str, labels: str = "") -> list[Object]:
     try:
-        return cluster.list(resource, labels)
+        return cluster.all(resource, labels)
     except Forbidden:
         return []

@@ -10,11 +10,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from eventsources.scopes import SCOPES
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.loopback import is_loopback
 from steps.core.polling import poll
-from tiphys.clients.cluster import Cluster
 from tiphys.clients.secret_names import token_scopes
-from tiphys.errors import Forbidden, NotFound, ToolError
+from tiphys.clients.user import UserClient
+from tiphys.errors import ToolError
 from tiphys.install.shared_bus import SENSOR_ROLE, shared_name
 
 TRY_SECONDS = 10.0
@@ -31,13 +32,13 @@ class WebhookResponse:
     duplicate: bool
 
 
-def read_token(cluster: Cluster, secret: str, scope: str | None) -> str:
+def read_token(cluster: UserClient, secret: str, scope: str | None) -> str:
     """Return the token of `scope` if it has its own, and otherwise the webhook's common token.
 
     It is read from the Secret `secret` in the team's namespace. The fallback is the namespace of the shared event bus.
 
     Raises:
-        ToolError: There is no token, or the user may not read it.
+        StepError: There is no token, or the user may not read it.
     """
     separated = token_scopes(cluster)
     has_default_name = secret == _TOKEN_SECRET
@@ -53,7 +54,7 @@ def read_token(cluster: Cluster, secret: str, scope: str | None) -> str:
         if events_namespace == cluster.namespace:
             raise ToolError(missing)
         name = shared_name(secret, cluster.namespace) if has_default_name else secret
-        data = cluster.call("GET", f"/api/v1/namespaces/{events_namespace}/secrets/{name}")["data"]
+        data = cluster.within(events_namespace).get("secrets", name)["data"]
         return base64.b64decode(data["token"]).decode()
     except (NotFound, KeyError) as error:
         raise ToolError(
@@ -67,7 +68,7 @@ def read_token(cluster: Cluster, secret: str, scope: str | None) -> str:
         ) from error
 
 
-def _events_namespace(cluster: Cluster) -> str:
+def _events_namespace(cluster: UserClient) -> str:
     """Return the namespace in which the team's Sensor runs.
 
     This is the namespace of the shared event bus if the team uses one, and the team's own namespace otherwise.

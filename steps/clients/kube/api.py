@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 from steps.clients.kube import port_forward
 from steps.clients.kube.bodies import access_review, decode_secret, delete_options, eviction, without_empty
 from steps.clients.kube.connection import CONNECT_SECONDS, Connection, NoAnswer, is_eviction, read_body
-from steps.clients.kube.errors import NotFound, Unreachable, error_for_status
+from steps.clients.kube.errors import ApiError, NotFound, Unreachable, error_for_status
 from steps.clients.kube.kubeconfig import Kubeconfig
 from steps.core import fence, polling
 from steps.core.activity import working
@@ -135,9 +135,13 @@ class KubeApi:
                 return items
             query["continue"] = str(token)
 
-    def may(self, verb: str, resource: str, *, group: str = "", subresource: str = "", namespace: str = "") -> bool:
+    def may(
+        self, verb: str, resource: str, *, group: str = "", subresource: str = "", namespace: str = "", name: str = ""
+    ) -> bool:
         """Return whether this client is authorized for an action in `namespace` (all namespaces if empty)."""
-        review = access_review(verb=verb, resource=resource, group=group, subresource=subresource, namespace=namespace)
+        review = access_review(
+            verb=verb, resource=resource, group=group, subresource=subresource, namespace=namespace, name=name
+        )
         action = f"check the permission to {verb} {resource}"
         response = self._call("POST", self.path("selfsubjectaccessreviews"), action, body=review)
         return bool((response.get("status") or {}).get("allowed"))
@@ -312,18 +316,35 @@ class KubeApi:
 
     def _answer(self, method: str, path: str, action: str, **request: Any) -> bytes:
         """Return the body of a successful response. `request` has the options of `Connection.request`."""
+        with working():
+            return self._read(self._open(method, path, action, **request), action)
+
+    def _open(self, method: str, path: str, action: str, **request: Any) -> Any:
+        """Return a successful response with its body unread."""
         try:
-            with working():
-                response = self._connection.request(method, path, **request)
-                data = read_body(response)
+            response = self._connection.request(method, path, **request)
         except NoAnswer as error:
-            raise Unreachable(
-                f"Cannot {action}: the API server at {self._connection.host} is not responding: {error}. Check that "
-                "it is running and that KUBECONFIG points to the right cluster."
-            ) from error
+            raise self._no_answer(error, action, is_partial=False) from error
         if not 200 <= response.status <= 299:
-            raise error_for_status(response.status, data, action, is_throttled=not is_eviction(path))
-        return data
+            raise self._rejection(response.status, self._read(response, action), method, path, action)
+        return response
+
+    def _read(self, response: Any, action: str) -> bytes:
+        try:
+            return read_body(response)
+        except NoAnswer as error:
+            raise self._no_answer(error, action, is_partial=True) from error
+
+    def _no_answer(self, error: NoAnswer, action: str, *, is_partial: bool) -> Unreachable:
+        """Return the error for a missing or partial response. The command line overrides the advice."""
+        return Unreachable(
+            f"Cannot {action}: the API server at {self._connection.host} is not responding: {error}. Check that "
+            "it is running and that KUBECONFIG points to the right cluster."
+        )
+
+    def _rejection(self, status: int, body: bytes, method: str, path: str, action: str) -> ApiError:
+        """Return the error for an unsuccessful response. The command line overrides the advice."""
+        return error_for_status(status, body, action, is_throttled=not is_eviction(path))
 
 
 def open_connection() -> Connection:

@@ -2,40 +2,48 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
+
 from steps.clients.kube.bodies import parse_status
 from steps.core.errors import BadParameters, StepError, Temporary
 
 
-class NotFound(BadParameters):
+class ApiError(StepError):
+    """A request to the API server has failed."""
+
+
+class NotFound(ApiError, BadParameters):
     """The object does not exist."""
 
 
-class Invalid(BadParameters):
+class Invalid(ApiError, BadParameters):
     """The API server rejected the object because a field is missing or invalid."""
 
     reason = ""
     """The API server's own message."""
 
 
-class Forbidden(StepError):
-    """The step's service account is not authorized for the request. Retrying does not help."""
+class Forbidden(ApiError):
+    """The client is not authorized for the request. Retrying does not help."""
 
     reason = ""
     """The API server's own message. Admission checks, such as quotas, also respond with 403."""
 
 
-class Conflict(Temporary):
+class Conflict(ApiError, Temporary):
     """Another client changed or created the object concurrently. Read it again before retrying."""
 
     status = 409
     """The official client's ``retry_on_conflict`` checks this attribute to recognize a conflict."""
+    causes: Sequence[Mapping[str, str]] = ()
+    """The conflicts of a server-side apply, each with ``field`` and ``message``."""
 
 
-class TooManyRequests(Temporary):
+class TooManyRequests(ApiError, Temporary):
     """The request was throttled, or a PodDisruptionBudget blocked an eviction."""
 
 
-class Unreachable(Temporary):
+class Unreachable(ApiError, Temporary):
     """The API server is unreachable or returned a server error."""
 
 
@@ -53,7 +61,7 @@ def status_message(body: bytes | str | None) -> str:
     return " ".join(messages)[:600]
 
 
-def error_for_status(status: int, body: bytes | str | None, action: str, *, is_throttled: bool = False) -> StepError:
+def error_for_status(status: int, body: bytes | str | None, action: str, *, is_throttled: bool = False) -> ApiError:
     """Return the step error for an unsuccessful HTTP response.
 
     Args:

@@ -100,7 +100,7 @@ class Life(ExitStack):
         patch.setattr("steps.cluster.model.policy.declared.with_declared", lambda _, cluster, strict: cluster)
         patch.setattr("steps.backups.recovery.target.ARCHIVER_SECONDS", 0)
         patch.setattr("tiphys.commands.runs.address", lambda *_: None)
-        patch.setattr("tiphys.commands.runs.Cluster", lambda _: kube)
+        patch.setattr("tiphys.commands.runs.UserClient", lambda _: kube)
         patch.setattr("tiphys.commands.backups._installation", lambda _: INSTALLATION)
         patch.setattr("tiphys.clients.location.open_location", lambda *_: nullcontext(self.bucket))
         patch.setattr("tiphys.clients.keyring.read_usable_keys", lambda _: usable_keys(os.environ))

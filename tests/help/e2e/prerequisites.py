@@ -2,8 +2,8 @@
 
 import os
 
-from tiphys.clients.cluster import Cluster, address
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
+from tiphys.clients.user import address
 from tiphys.doctor import check_cluster, check_controllers
 from tiphys.doctor.findings import ERROR, Finding
 from tiphys.install import upstream
@@ -12,7 +12,7 @@ NAMESPACE_PREFIX = "tiphys-e2e"
 
 
 def connect(options):
-    return Kube(Cluster(address(options.kubeconfig, NAMESPACE_PREFIX)), NAMESPACE_PREFIX)
+    return ObjectClient(address(options.kubeconfig, NAMESPACE_PREFIX))
 
 
 def components(options):
@@ -29,7 +29,7 @@ def missing(kube, options):
             yield kinds
         elif finding.level == ERROR or not controllers.workloads:
             yield finding
-    if not kube.is_allowed("create", "", "namespaces"):
+    if not kube.may("create", "namespaces"):
         yield Finding("rights", ERROR, "you may not create namespaces", ("use an administrator's kubeconfig",))
     if find_storage_class(kube, options.storage_class) is None:
         wanted = f"storage class {options.storage_class}" if options.storage_class else "default storage class"

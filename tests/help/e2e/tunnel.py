@@ -13,6 +13,7 @@ from mysql.connector.network import MySQLTCPSocket
 
 from steps.clients.kube.pods import is_ready, is_terminating, name_of
 from steps.clients.kube.port_forward import LOOPBACK, _relay
+from steps.core.errors import StepError
 from tests.help.application.history import Period
 from tiphys.errors import ToolError
 
@@ -33,7 +34,7 @@ class Routes:
         self._turns = itertools.count()
         self._openings = []
         self._lock = threading.Lock()
-        self._listed = functools.lru_cache(2)(lambda resource, _period: api.list(resource, NOT_OF_A_RUN))
+        self._listed = functools.lru_cache(2)(lambda resource, _period: api.all(resource, NOT_OF_A_RUN))
 
     def _list(self, resource):
         with self._lock:
@@ -87,7 +88,7 @@ def tunnelling(routes):
             return
         try:
             self.sock = routes.connect(self.server_host, self.server_port)
-        except ToolError as error:
+        except StepError as error:
             raise InterfaceError(str(error), errno=errorcode.CR_CONN_HOST_ERROR) from error
         self.sock.settimeout(self._connection_timeout)
 

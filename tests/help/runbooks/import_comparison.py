@@ -10,7 +10,6 @@ from steps.clients.mysql.connection import query, quoted, session
 from steps.core.errors import StepError
 from tests.help.mysql.group import ROOT, as_new
 from tests.help.runbooks.import_sql import ROOT_OR_LOCKED, import_text, run_client
-from tiphys.errors import ToolError
 from tiphys.runs.sql_file import sql_text
 
 PROGRAMS = {
@@ -112,7 +111,7 @@ def compare(server, standalone, bucket, tmp_path):
             assert fails, rejected.stderr
             print(rejected.stderr[-300:])
             unchanged = describe(server)
-            with pytest.raises((StepError, ToolError)) as raised:
+            with pytest.raises(StepError) as raised:
                 load(file, schema, request)
             assert describe(server) == unchanged
             return raised.value

@@ -30,7 +30,7 @@ from tests.help.programs.needed_programs import require
 from tests.help.suite.leftovers import new_platform_folder
 from tests.help.waiting import eventually
 from tiphys.cli import cli
-from tiphys.clients.cluster import Address, Cluster
+from tiphys.clients.user import Address, UserClient
 from tiphys.local.innodbcluster.names import ANNOTATION_OPERATOR
 from tiphys.local.mysql.packages import find
 from tiphys.local.process.settings import NAMESPACE, PLATFORM_VARIABLE
@@ -238,9 +238,9 @@ class Platform:
         return Kube(Connection(settings), self.namespace)
 
     @functools.cached_property
-    def api(self) -> Cluster:
+    def api(self) -> UserClient:
         """The client of the `tiphys` command."""
-        return Cluster(Address(self.home / "kubeconfig", None, self.namespace))
+        return UserClient(Address(self.home / "kubeconfig", None, self.namespace))
 
     def leftovers(self) -> list[int]:
         """Return the IDs of this platform's processes."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 
 Object = dict[str, Any]
 MERGE = "application/merge-patch+json"
@@ -23,8 +23,8 @@ def status(ready: int) -> Object:
     return {"replicas": 1, "readyReplicas": ready}
 
 
-def put(kube: Kube, item: Object) -> None:
+def put(kube: ObjectClient, item: Object) -> None:
     """Create or update an object, and set its status as its controller would."""
-    kube.create(item)
+    kube.create_object(item)
     kube.call("PATCH", kube.path_of(item), {"spec": item.get("spec")}, content_type=MERGE)
     kube.call("PATCH", f"{kube.path_of(item)}/status", {"status": item["status"]}, content_type=MERGE)

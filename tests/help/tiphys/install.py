@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
+from steps.clients.kube.errors import Forbidden
 from tests.help.local.apiserver import ApiServer
 from tests.help.tiphys.overlays import copy_with_few_workflows
 from tiphys.cli import cli
-from tiphys.clients.cluster import Address, Cluster
-from tiphys.clients.objects import Kube
-from tiphys.errors import Forbidden
+from tiphys.clients.objects import ObjectClient
+from tiphys.clients.user import Address, UserClient
 from tiphys.install import images, pack
 
 Object = dict[str, Any]
@@ -28,7 +28,7 @@ MERGE = "application/merge-patch+json"
 _EVENTS_KINDS = ("EventBus", "EventSource", "Sensor")
 
 
-def connect(api: ApiServer, monkeypatch: pytest.MonkeyPatch, namespace: str) -> Kube:
+def connect(api: ApiServer, monkeypatch: pytest.MonkeyPatch, namespace: str) -> ObjectClient:
     """Create a namespace, and make the `tiphys` commands use the test API server `api`.
 
     The kubeconfig is copied to another path, so that the commands do not mistake the server for the local platform.
@@ -37,8 +37,8 @@ def connect(api: ApiServer, monkeypatch: pytest.MonkeyPatch, namespace: str) -> 
     path.write_text(api.settings.kubeconfig.read_text())
     monkeypatch.setenv("TIPHYS_HOME", str(api.home))
     monkeypatch.setenv("KUBECONFIG", str(path))
-    kube = Kube(Cluster(Address(path, None, namespace)), namespace)
-    kube.create(named("v1", "Namespace", namespace))
+    kube = ObjectClient(Address(path, None, namespace))
+    kube.create_object(named("v1", "Namespace", namespace))
     return kube
 
 
@@ -63,17 +63,17 @@ def install(options: str, **more: Any) -> str:
     return tiphys(f"install --no-wait --skip-checks {IMAGE} {options}", **more)
 
 
-def versions(kube: Kube, api_version: str, *kinds: str) -> dict[str, str]:
+def versions(kube: ObjectClient, api_version: str, *kinds: str) -> dict[str, str]:
     """Return the resource version of each object of these kinds, by ``Kind/name``."""
-    listed = [item for kind in kinds for item in kube.all(kube.resource(api_version, kind))]
+    listed = [item for kind in kinds for item in kube.objects_of(kube.resource(api_version, kind))]
     return {f"{item['kind']}/{item['metadata']['name']}": item["metadata"]["resourceVersion"] for item in listed}
 
 
-def node_bindings(kube: Kube) -> dict[str, str]:
+def node_bindings(kube: ObjectClient) -> dict[str, str]:
     """Return the role of each ClusterRoleBinding that has a subject in the client's namespace."""
     return {
         binding["metadata"]["name"]: binding["roleRef"]["name"]
-        for binding in kube.all(kube.resource(RBAC, "ClusterRoleBinding"))
+        for binding in kube.objects_of(kube.resource(RBAC, "ClusterRoleBinding"))
         if any(subject.get("namespace") == kube.namespace for subject in binding["subjects"])
     }
 
@@ -84,9 +84,9 @@ def as_namespace_admin(namespace: str) -> Iterator[None]:
 
     This patches the client, because the test API server does not enforce RBAC.
     """
-    original = Cluster.call
+    original = UserClient._call
 
-    def call(self: Cluster, method: str, path: str, body: Object | None = None, **more: Any) -> Object:
+    def call(self: UserClient, method: str, path: str, action: str, body: Object | None = None, **more: Any) -> Object:
         if path.endswith("/selfsubjectaccessreviews") and body:
             return {"status": {"allowed": body["spec"]["resourceAttributes"].get("namespace") == namespace}}
         is_discovery = path.count("/") <= (3 if path.startswith("/apis") else 2)
@@ -95,11 +95,11 @@ def as_namespace_admin(namespace: str) -> Iterator[None]:
         assert not hidden, path
         if not (is_discovery or reads_namespace or f"/namespaces/{namespace}/" in path):
             raise Forbidden(f"{method} {path} is forbidden")
-        response = original(self, method, path, body, **more)
+        response = original(self, method, path, action, body=body, **more)
         if path == f"/apis/{ARGO}":
             response["resources"] = [item for item in response["resources"] if item["kind"] not in _EVENTS_KINDS]
         return response
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Cluster, "call", call)
+        patch.setattr(UserClient, "_call", call)
         yield

@@ -5,12 +5,12 @@ import secrets
 import subprocess
 from contextlib import ExitStack, contextmanager, suppress
 
+from steps.clients.kube.errors import ApiError
 from tests.help.local.platform import free_ports
 from tests.help.programs.needed_programs import on_demand, require
 from tests.help.waiting import eventually
-from tiphys.clients.cluster import Address, Cluster
-from tiphys.clients.objects import Kube
-from tiphys.errors import ToolError
+from tiphys.clients.objects import ObjectClient
+from tiphys.clients.user import Address
 
 ADMIN = "admin"
 
@@ -64,8 +64,8 @@ def kube_apiserver(folder, users, namespace):
         admin = clients[ADMIN]
         _wait_for(admin, "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/system:basic-user")
         for kind in ("Workflow", "WorkflowTemplate", "CronWorkflow"):
-            admin.create(_definition(kind))
-            _wait_for(admin, admin.argo(f"{kind.lower()}s"))
+            admin.create_object(_definition(kind))
+            _wait_for(admin, admin.path(f"{kind.lower()}s"))
         eventually(lambda: len(_wait_for(admin, "/apis/argoproj.io/v1alpha1")["resources"]) == 3, "the discovery")
         yield clients
 
@@ -78,12 +78,12 @@ def _client(file, server, token, namespace):
         "current-context": "test",
     }
     file.write_text(json.dumps(config))
-    return Kube(Cluster(Address(file, None, namespace)), namespace)
+    return ObjectClient(Address(file, None, namespace))
 
 
 def _wait_for(client, path):
     def exists():
-        with suppress(ToolError):
+        with suppress(ApiError):
             return client.call("GET", path)
 
     return eventually(exists, path, seconds=180, interval=0.3)

@@ -12,8 +12,8 @@ from tests.help.local.apiserver import ApiServer
 from tests.help.tiphys.install import IMAGE
 from tests.help.tiphys.overlays import copy_with_few_workflows
 from tiphys.cli import cli
-from tiphys.clients.cluster import Address, Cluster
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
+from tiphys.clients.user import Address
 from tiphys.install import pack
 from tiphys.local.process.settings import Settings
 
@@ -37,10 +37,10 @@ def small_pack(few_workflows: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def kube(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Kube:
+def kube(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> ObjectClient:
     monkeypatch.setenv("TIPHYS_HOME", str(settings.home))
     monkeypatch.setenv("KUBECONFIG", str(settings.home / "cluster.json"))
-    return Kube(Cluster(Address(settings.home / "cluster.json", None, "tiphys")), "tiphys")
+    return ObjectClient(Address(settings.home / "cluster.json", None, "tiphys"))
 
 
 def run(*args: str, code: int = 0, stdin: str = "") -> Result:

@@ -43,8 +43,8 @@ from tests.scenarios.conformance.soak_ledger import (
     read_stock,
 )
 from tests.scenarios.conformance.soak_runs import Timeline
-from tiphys.clients.cluster import Address, Cluster
 from tiphys.clients.s3 import bucket_of
+from tiphys.clients.user import Address, UserClient
 
 SEEDS = [int(seed) for seed in os.environ.get("TIPHYS_SOAK_SEEDS", "1,2,3,4,5").replace(",", " ").split()]
 RUNS = int(os.environ.get("TIPHYS_SOAK_RUNS", "40"))
@@ -322,7 +322,7 @@ def new_soak(platform, backup_key, tmp_path_factory):
         for name, ledger in ledgers.items():
             with ledger.writing():
                 platform.succeeds("backup", cluster=name, server="primary")
-        bucket = stack.enter_context(bucket_of(Cluster(Address(platform.home / "kubeconfig", None, kube.namespace))))
+        bucket = stack.enter_context(bucket_of(UserClient(Address(platform.home / "kubeconfig", None, kube.namespace))))
         spare = stack.enter_context(lone_server(tmp_path_factory.mktemp("spare"), test_address(96, 61)))
         yield partial(Soak, platform, ledgers, bucket, spare, {})
 

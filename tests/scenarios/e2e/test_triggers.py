@@ -16,7 +16,6 @@ from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.shop_writers import connect
 from tests.scenarios.conformance import busy_cases
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS
-from tiphys.clients.cluster import path_to
 
 pytestmark = [pytest.mark.variation, pytest.mark.timeout(2400)]
 
@@ -66,7 +65,7 @@ def test_notify_test_without_a_destination(platform):
 def test_calendar_event(runs, platform):
     def set_schedule(schedule):
         patch = {"spec": {"calendar": {"weekly-game-day": {"schedule": schedule}}}}
-        path = path_to("eventsources", platform.namespace, "calendar")
+        path = platform.api.path("eventsources", "calendar")
         platform.api.call("PATCH", path, patch, content_type="application/merge-patch+json")
 
     set_metadata(runs, "labels", GAME_DAY_LABEL, "on")

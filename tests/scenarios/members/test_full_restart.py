@@ -20,7 +20,7 @@ from steps.cluster.state.waiting import read_cluster
 from steps.core.errors import StepError
 from tests.help.scenarios.platform_run import UNSYNCED, start, stop, wait_for
 from tests.help.scenarios.schedules import postponed
-from tiphys.clients.cluster import Cluster, address
+from tiphys.clients.user import UserClient, address
 from tiphys.install.join_guards import guarded_clusters, remove_guard_events
 
 RESTARTS = int(os.environ.get("TIPHYS_RESTARTS", "2"))
@@ -121,7 +121,7 @@ def test_default_cluster_survives_full_restarts_that_an_unguarded_one_does_not()
                 assert site.restart(ahead) == (f"{NAME}-{ahead}", True)
                 print("restarted with the primary", ahead, flush=True)
             assert site.events() == [[("tiphys_join_guard",)]] * 3
-            api = Cluster(address(str(platform.home / "kubeconfig"), None))
+            api = UserClient(address(str(platform.home / "kubeconfig"), None))
             assert remove_guard_events(api, guarded_clusters(api), 120) == []  # As `tiphys uninstall` does.
             assert site.events() == [[]] * 3
             assert reconcile_guard_events(platform.kube, NAME) == []

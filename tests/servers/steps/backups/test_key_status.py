@@ -21,6 +21,7 @@ from steps.backups.status.backups import backup_status
 from steps.backups.status.binlog_checks import read_archiving
 from steps.backups.status.key_checks import check_keys
 from steps.backups.status.keys import limited_to_keys, usable_keys
+from steps.clients.kube.errors import Forbidden
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.resource import Cluster
 from steps.runbooks.check_cluster.previous_keys import check_previous_keys
@@ -30,8 +31,7 @@ from tests.help.s3.pieces import GeneratedArchive
 from tests.help.server_fixtures import cleared_bucket as cleared_bucket  # Imported as a pytest fixture.
 from tests.help.tiphys.binlogs_cli import secret
 from tiphys.cli import cli
-from tiphys.clients.cluster import Cluster as Api
-from tiphys.errors import Forbidden
+from tiphys.clients.user import UserClient
 
 OLD, NEW = new_key(), new_key()
 
@@ -180,11 +180,11 @@ def test_lists_end_at_a_missing_key_if_the_user_can_read_the_secret(bucket, kube
         yield run("binlogs status --json")["histories"][0]["recoverable"][0]["end"]
         yield run("clusters --json")["clusters"][0]["recoverable"]["to"]
 
-    def without_key(api, name, read=Api.secret):
+    def without_key(api, name, read=UserClient.secret):
         if name == "tiphys-backup-key":
             raise Forbidden("forbidden")
         return read(api, name)
 
     assert {end[:19] for end in ends()} == {last_readable.isoformat()[:19]}
-    monkeypatch.setattr(Api, "secret", without_key)
+    monkeypatch.setattr(UserClient, "secret", without_key)
     assert {end[:19] for end in ends()} == {made.now.isoformat()[:19]}

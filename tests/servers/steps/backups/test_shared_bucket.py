@@ -24,8 +24,8 @@ from tests.help.s3.faults import bucket_of
 from tests.help.s3.pieces import GeneratedArchive
 from tests.help.s3.shared_bucket import PREFIX, denial_warnings, deny, name_of, prefixed, prune, put_backup
 from tiphys.cli import cli
-from tiphys.clients.cluster import Cluster, address
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
+from tiphys.clients.user import UserClient, address
 from tiphys.doctor import check_s3
 from tiphys.runs import reports
 
@@ -345,7 +345,7 @@ def cluster(api, kube, faulty, root):
     metadata = {"name": "tiphys-settings", "labels": LABEL}
     settings = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"s3-prefix": "/team-a"}}
     kube.create("configmaps", settings)
-    yield Cluster(address(str(api.settings.kubeconfig), "tiphys"))
+    yield UserClient(address(str(api.settings.kubeconfig), "tiphys"))
     kube.delete("secrets", "tiphys-s3")
     kube.delete("configmaps", "tiphys-settings")
 
@@ -367,7 +367,7 @@ def test_report_is_downloaded_from_where_argo_stored_it(root, cluster, tmp_path,
 
 def test_doctor_reports_a_missing_label_and_an_invalid_prefix(kube, cluster):
     def check():
-        return check_s3.check(Kube(cluster, "tiphys"), None)
+        return check_s3.check(ObjectClient(cluster.where), None)
 
     assert (check().level, check().text.startswith(f"folder {PREFIX} of bucket")) == ("ok", True)
     kube.patch("configmaps", "tiphys-settings", {"metadata": {"labels": dict.fromkeys(LABEL)}})

@@ -22,8 +22,8 @@ from steps.runbooks.dispatch_alerts.step import dispatch_alerts
 from steps.runbooks.dispatch_failure.step import dispatch_failure
 from tests.help.drills.journal import make_book
 from tests.help.orchestration.alerts import alert, payload, run_for_payload, stamp
-from tiphys.clients.cluster import Address, Cluster
-from tiphys.clients.objects import Kube as ToolKube
+from tiphys.clients.objects import ObjectClient
+from tiphys.clients.user import Address
 from tiphys.doctor import check_alerts
 
 ARGO = "argoproj.io/v1alpha1"
@@ -269,7 +269,7 @@ def test_check_that_cannot_start_the_report_tries_again_next_time(kube):
 
 
 def test_doctor_reports_a_bad_mapping_before_an_alert_fires(kube, api):
-    tool = ToolKube(Cluster(Address(api.settings.kubeconfig, None, "tiphys")), "tiphys")
+    tool = ObjectClient(Address(api.settings.kubeconfig, None, "tiphys"))
     objects = [tiphys_triggerable.build()]
     assert list(check_alerts.check(tool, objects)) == []
     config_map(kube, "tiphys-alerts", {"runbooks": "Lag: check-clutser"})

@@ -12,6 +12,7 @@ from click.testing import CliRunner
 
 from eventsources import calendar
 from steps.backups.status.last_run import check_last_backup
+from steps.clients.kube import errors
 from steps.clients.kube.errors import Forbidden
 from steps.cluster.health.declared import judge_declaration
 from steps.cluster.model.labels import BACKUPS_LABEL
@@ -22,10 +23,9 @@ from steps.orchestration.schedules.status import check_schedules
 from tests.help.programs.needed_programs import require
 from tests.help.server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.
 from tests.help.tiphys.fleet import add_cluster, finished_run
-from tiphys import errors
 from tiphys.cli import cli
-from tiphys.clients.cluster import Cluster, address
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
+from tiphys.clients.user import address
 from tiphys.doctor import check_schedules as doctor
 from workflows import backup, nightly_backup, reap
 
@@ -149,7 +149,7 @@ def add_calendar(kube, entries):
 
 
 def doctor_findings(sources=()):
-    return list(doctor.calendar(Kube(Cluster(address(None, None)), "tiphys"), list(sources)))
+    return list(doctor.calendar(ObjectClient(address(None, "tiphys")), list(sources)))
 
 
 def test_commands_correct_exclusion_dates(kube):
@@ -174,7 +174,7 @@ def test_calendar_does_not_concern_a_cluster_without_game_days(kube):
 def test_unreadable_calendar_is_reported(kube, monkeypatch):
     add_cluster(kube, "db", **{"game-day": "on"})
     monkeypatch.setattr(type(kube), "find", Mock(side_effect=Forbidden("denied")))
-    monkeypatch.setattr(Kube, "get", Mock(side_effect=errors.Forbidden("denied")))
+    monkeypatch.setattr(ObjectClient, "get", Mock(side_effect=errors.Forbidden("denied")))
     assert [each.severity for each in check_schedules(kube, kube.clusters()[0])] == ["unknown"]
     assert [each.level for each in doctor_findings([calendar.build()])] == ["warning"]
     assert doctor_findings() == [], "an installation without Argo Events has no calendar"

@@ -19,8 +19,8 @@ from tests.help.drills.journal import make_book
 from tests.help.server_fixtures import own_kube as own_kube  # Imported as a pytest fixture.
 from tests.help.tiphys.runs_cli import call
 from tests.help.waiting import FastClock
-from tiphys.clients.cluster import Cluster, address
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
+from tiphys.clients.user import address
 from tiphys.doctor import check_runs as doctor
 from tiphys.local.apiserver.containers import log_file
 
@@ -138,7 +138,7 @@ def test_every_view_names_the_holder_and_its_lost_node(kube, tiphys):
     add_run(kube, "repair", **QUEUED)
     expected = [(OK, f"the run repair {EXPLANATION}"), (WARNING, "the run restart has a step on the lost node n3")]
     assert [(each.severity, each.seen) for each in check_runs(kube, "shop")] == expected
-    assert [(each.level, each.text) for each in doctor.check(Kube(Cluster(address(None, None)), "tiphys"))] == expected
+    assert [(each.level, each.text) for each in doctor.check(ObjectClient(address(None, "tiphys")))] == expected
     assert EXPLANATION in tiphys("runs").stdout
     assert EXPLANATION in " ".join(tiphys("wait", "repair", "--timeout", "1").stderr.split())
     kube.patch("workflows", "repair", {"status": STARTED})

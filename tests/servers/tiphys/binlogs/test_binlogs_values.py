@@ -24,7 +24,7 @@ from tiphys.binlogs.charsets import decode_text
 from tiphys.binlogs.filters import ChangeFilter
 from tiphys.binlogs.reading import ArchiveReader
 from tiphys.binlogs.row_search import RowSearch
-from tiphys.clients.cluster import Cluster, address
+from tiphys.clients.user import UserClient, address
 
 pytestmark = pytest.mark.variation
 
@@ -125,7 +125,7 @@ def test_random_rows_are_decoded_as_the_server_returns_them(shop, examples):
             if cases and cases[-1][0] is each:
                 query(connection, f"DROP TABLE IF EXISTS {quoted(each.name)}")
         shop.catch_up()
-        reader = ArchiveReader(Cluster(address(None, None)), shop.bucket, shop.name)
+        reader = ArchiveReader(UserClient(address(None, None)), shop.bucket, shop.name)
         for each, gtid, theirs in cases:
             reader.transaction(gtid, rows := RowSearch(ChangeFilter(), limit=1, columns=()))
             assert rows.rows[0].layout.source, (each.create, rows.rows[0].layout.problem)

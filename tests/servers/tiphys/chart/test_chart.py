@@ -14,8 +14,8 @@ from steps.cluster.model.policy.declaration import Declaration, parse_declaratio
 from steps.cluster.model.spec.profiles import parse_profile
 from tests.help.local.apiserver import ApiServer
 from tests.help.tiphys.helm import CHART, Helm, Object, Objects, by_name, helm, of_kind, parse
-from tiphys.clients.cluster import Address, Cluster
 from tiphys.clients.secret_names import secret_name
+from tiphys.clients.user import Address, UserClient
 from tiphys.install import artifacts, credentials, instance, kustomize, pack
 
 pytestmark = pytest.mark.variation
@@ -184,7 +184,7 @@ def test_existing_secrets_replace_every_reference(custom: Objects) -> None:
 
 
 def test_tool_finds_renamed_secrets(custom: Objects, own_api: ApiServer) -> None:
-    cluster = Cluster(Address(own_api.settings.kubeconfig, None, "tiphys"))
+    cluster = UserClient(Address(own_api.settings.kubeconfig, None, "tiphys"))
     assert secret_name(cluster, "tiphys-s3") == "tiphys-s3"
     (settings,) = kustomize.in_namespace([custom["ConfigMap", "tiphys-settings"]], "tiphys")
     cluster.call("POST", "/api/v1/namespaces/tiphys/configmaps", settings)

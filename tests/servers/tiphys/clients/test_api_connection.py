@@ -11,13 +11,13 @@ from steps.clients.kube import api
 from steps.clients.kube.errors import TooManyRequests, Unreachable
 from steps.cluster.model.client import connect
 from steps.core import fence, own_pod, polling
+from steps.core.errors import StepError
 from steps.orchestration.child_runs import follow
 from tests.help.certificates import Authority
 from tests.help.forward_proxy import forward_proxy
 from tests.help.http_server import Quiet, serving
-from tiphys.clients.cluster import Cluster, address
-from tiphys.clients.objects import Kube
-from tiphys.errors import ToolError
+from tiphys.clients.objects import ObjectClient
+from tiphys.clients.user import UserClient, address
 
 VERSION = "client.authentication.k8s.io/v1"
 
@@ -80,14 +80,14 @@ def kube(server, fast_clock):
 
 
 def cli_client():
-    return Cluster(address(None, None))
+    return UserClient(address(None, None))
 
 
 def failure(call=lambda: cli_client().get("pods", "a")):
-    with pytest.raises(ToolError) as raised:
+    with pytest.raises(StepError) as raised:
         call()
-    assert "hunter2" not in raised.value.message
-    return raised.value.message
+    assert "hunter2" not in str(raised.value)
+    return str(raised.value)
 
 
 def test_plugin_runs_again_after_a_401(server):
@@ -172,7 +172,7 @@ def test_request_waits_as_long_as_the_server_asks(server, kube, monkeypatch):
 
 
 def test_installer_repeats_a_server_error_but_not_a_whole_wait(server, fast_clock):
-    installer = Kube(cli_client(), "n")
+    installer = ObjectClient(address(None, "n"))
     server.script += [(500, None), (200, None), *[(429, "25")] * 20]
     installer.get("pods", "a")
     assert "429" in failure(lambda: installer.get("pods", "a"))

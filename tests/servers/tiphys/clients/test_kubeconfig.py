@@ -10,10 +10,11 @@ import pytest
 import yaml
 
 from steps.clients.kube.api import own_namespace
+from steps.clients.kube.errors import ApiError
 from steps.cluster.model.client import connect
 from steps.core.errors import BadParameters
 from tests.help.programs.needed_programs import require
-from tiphys.clients.cluster import Cluster, address
+from tiphys.clients.user import UserClient, address
 from tiphys.errors import ToolError
 
 VIEWER = {
@@ -92,7 +93,7 @@ def request_of_kubectl(seen):
 def test_commands_and_steps_choose_the_context_of_kubectl(seen, files, monkeypatch):
     monkeypatch.setenv("KUBECONFIG", files)
     expected = request_of_kubectl(seen)
-    cluster = Cluster(address(None, None))
+    cluster = UserClient(address(None, None))
     cluster.workflow("run")
     with closing(connect("n")) as kube:
         kube.get("pods", "pod")
@@ -103,11 +104,11 @@ def test_commands_and_steps_choose_the_context_of_kubectl(seen, files, monkeypat
 def test_every_request_impersonates_as_kubectl_does_or_is_refused(seen, monkeypatch):
     monkeypatch.setenv("KUBECONFIG", "viewer")
     expected = request_of_kubectl(seen)
-    cluster = Cluster(address(None, None))
-    cluster.call("GET", cluster.argo("workflows"), query={"watch": "true"})
+    cluster = UserClient(address(None, None))
+    cluster.call("GET", cluster.path("workflows"), query={"watch": "true"})
     cluster.patch_workflow("run", {"spec": {}})
     list(cluster.pod_log("pod", follow=True))
-    with pytest.raises(ToolError):  # This server has no WebSockets.
+    with pytest.raises(ApiError):  # This server has no WebSockets.
         cluster.open_port_forward("pod", 80)
     assert len(expected[1]) == 6 and seen == [expected] * 4
     with closing(connect("n")) as kube, pytest.raises(BadParameters, match="`as`"):
@@ -122,4 +123,4 @@ def test_every_request_impersonates_as_kubectl_does_or_is_refused(seen, monkeypa
 def test_unclear_target_or_identity_is_refused(seen, files, reason, monkeypatch):
     monkeypatch.setenv("KUBECONFIG", files)
     with pytest.raises(ToolError, match=reason):
-        Cluster(address(None, None))
+        UserClient(address(None, None))

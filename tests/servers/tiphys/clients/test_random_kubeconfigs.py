@@ -7,13 +7,13 @@ from contextlib import ExitStack
 
 import pytest
 
+from steps.core.errors import StepError
 from tests.help.certificates import Authority
 from tests.help.forward_proxy import forward_proxy
 from tests.help.http_server import Quiet, serving
 from tests.help.programs.needed_programs import require
 from tests.help.tiphys.random_kubeconfigs import HOSTS, RandomKubeconfigs
-from tiphys.clients.cluster import Cluster, address
-from tiphys.errors import ToolError
+from tiphys.clients.user import UserClient, address
 
 SEEDS = range(200)
 UNSUPPORTED = "SOCKS|auth-provider azure|as-user-extra need an https server"
@@ -83,12 +83,12 @@ def test_request_equals_that_of_kubectl_or_is_refused_by_name(servers, seed, tmp
         monkeypatch.setenv(name, value)
 
     try:
-        cluster = Cluster(address(case.kubeconfig, None, case.context))
+        cluster = UserClient(address(case.kubeconfig, None, case.context))
         cluster.call("POST", f"/api/v1/namespaces/{cluster.namespace}/configmaps", {})
-    except ToolError as error:
-        message = error.message.replace(str(tmp_path), "")
+    except StepError as error:
+        message = str(error).replace(str(tmp_path), "")
         assert servers.take() is None and "hunter2" not in message
         assert re.search(UNSUPPORTED if expected else f"{UNSUPPORTED}|{CAUSES}", message), complaint
     else:
-        cluster.step_client().close()
+        cluster.close()
         assert servers.take() == expected, complaint

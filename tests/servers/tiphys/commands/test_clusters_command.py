@@ -8,13 +8,13 @@ import pytest
 from click.testing import CliRunner
 
 from steps.backups.binlogs.archive.documents import Gap
+from steps.clients.kube.errors import Forbidden
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from tests.help.s3.faults import bucket_of
 from tests.help.tiphys.fleet import HOURLY, Stored, add_cluster, add_namespace, declare, finished_run
 from tiphys.cli import cli
-from tiphys.clients.cluster import Cluster
-from tiphys.errors import Forbidden
+from tiphys.clients.user import UserClient
 
 
 @pytest.fixture(scope="module")
@@ -49,14 +49,14 @@ def rows(*arguments):
 
 def deny(monkeypatch, *endings):
     """Answer 403 for some paths, because the local API server does not enforce RBAC."""
-    call = Cluster.call
+    call = UserClient._call
 
     def checked(self, method, path, *arguments, **options):
         if path.endswith(endings):
             raise Forbidden(f"not allowed (403): {path}")
         return call(self, method, path, *arguments, **options)
 
-    monkeypatch.setattr(Cluster, "call", checked)
+    monkeypatch.setattr(UserClient, "_call", checked)
 
 
 def test_row_shows_each_value_and_reads_few_manifests(team, store, faulty):

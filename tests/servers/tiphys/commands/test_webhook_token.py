@@ -7,44 +7,45 @@ from typing import Any
 
 import pytest
 
+from steps.clients.kube.errors import Forbidden
 from tests.help.http_server import Quiet, serving
 from tests.help.local.apiserver import ApiServer
 from tests.help.tiphys.install import connect, tiphys
-from tiphys.clients.cluster import Address, Cluster
+from tiphys.clients.user import Address, UserClient
 from tiphys.commands.runs import TOKEN_SECRET
-from tiphys.errors import Forbidden, ToolError
+from tiphys.errors import ToolError
 from tiphys.install import pack
 from tiphys.install.shared_bus import move_to_shared_bus
 from tiphys.runs.webhook import post, read_token
 
 
-class WithoutBusAccess(Cluster):
+class WithoutBusAccess(UserClient):
     """A team member's client. The local API server enforces no roles."""
 
-    def call(self, method: str, path: str, *args: Any, **kwargs: Any) -> dict[str, Any]:
+    def _call(self, method: str, path: str, *args: Any, **kwargs: Any) -> dict[str, Any]:
         if "/namespaces/bus/" in path:
             raise Forbidden(path)
-        return super().call(method, path, *args, **kwargs)
+        return super()._call(method, path, *args, **kwargs)
 
 
-def add_token(cluster: Cluster, namespace: str, name: str, token: str) -> None:
+def add_token(cluster: UserClient, namespace: str, name: str, token: str) -> None:
     data = {"token": base64.b64encode(token.encode()).decode()}
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": data}
     cluster.call("POST", f"/api/v1/namespaces/{namespace}/secrets", secret)
 
 
-def add_namespace(api: ApiServer, name: str) -> Cluster:
-    cluster = Cluster(Address(api.settings.kubeconfig, None, name))
+def add_namespace(api: ApiServer, name: str) -> UserClient:
+    cluster = UserClient(Address(api.settings.kubeconfig, None, name))
     cluster.call("POST", "/api/v1/namespaces", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
     return cluster
 
 
 @pytest.fixture(scope="module")
-def bus(api: ApiServer) -> Cluster:
+def bus(api: ApiServer) -> UserClient:
     return add_namespace(api, "bus")
 
 
-def add_team(api: ApiServer, name: str, events_namespace: str = "bus") -> Cluster:
+def add_team(api: ApiServer, name: str, events_namespace: str = "bus") -> UserClient:
     cluster = add_namespace(api, name)
     objects = move_to_shared_bus(pack.load(pack.InstallOptions(), name).objects, name, events_namespace)
     (binding,) = [one for one in objects if (one["kind"], one["metadata"]["name"]) == ("RoleBinding", "tiphys-events")]
@@ -52,7 +53,7 @@ def add_team(api: ApiServer, name: str, events_namespace: str = "bus") -> Cluste
     return cluster
 
 
-def test_each_team_gets_its_own_token_from_the_shared_namespace(api: ApiServer, bus: Cluster) -> None:
+def test_each_team_gets_its_own_token_from_the_shared_namespace(api: ApiServer, bus: UserClient) -> None:
     shop, blog = add_team(api, "shop"), add_team(api, "blog")
     add_token(bus, "bus", "tiphys-shop-webhook", "of shop")
     with pytest.raises(ToolError, match="not in the namespace of the shared event bus either"):
@@ -64,7 +65,7 @@ def test_each_team_gets_its_own_token_from_the_shared_namespace(api: ApiServer, 
     )
 
 
-def test_team_without_access_to_the_bus_needs_a_copy_of_its_token(api: ApiServer, bus: Cluster) -> None:
+def test_team_without_access_to_the_bus_needs_a_copy_of_its_token(api: ApiServer, bus: UserClient) -> None:
     member = WithoutBusAccess(add_team(api, "wiki").where)
     with pytest.raises(ToolError, match="ask an administrator to copy the token"):
         read_token(member, secret=TOKEN_SECRET, scope=None)

@@ -60,16 +60,16 @@ def test_without_keys_the_requests_are_said_to_be_untested():
 def test_secret_that_argo_cannot_use_is_an_error(kube, request, monkeypatch, keys, text):
     monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
     secret = object_of("Secret", "tiphys-s3", stringData={"bucket": "bucket", "endpoint": "http://127.0.0.1:1", **keys})
-    kube.create(secret)
-    request.addfinalizer(lambda: kube.delete(secret))
+    kube.create_object(secret)
+    request.addfinalizer(lambda: kube.delete_object(secret))
     finding = check_s3.check(kube, None)
     assert finding.level == "error" and text in finding.text and "hidden" not in finding.text
 
 
 def test_printed_command_keeps_the_id_after_a_certificate_is_renewed(kube, tmp_path, monkeypatch):
     bundle = "-----BEGIN CERTIFICATE-----\nsigner\n-----BEGIN CERTIFICATE-----\ningress\n"
-    kube.create(object_of("ConfigMap", "kube-root-ca.crt", data={"ca.crt": bundle}))
-    kube.create(object_of("ConfigMap", "tiphys-settings", data={"drills": "on"}))
+    kube.create_object(object_of("ConfigMap", "kube-root-ca.crt", data={"ca.crt": bundle}))
+    kube.create_object(object_of("ConfigMap", "tiphys-settings", data={"drills": "on"}))
     [finding] = check_cluster.installation_id(kube)
     subprocess.run([require("kubectl"), *shlex.split(finding.fix[1])[1:]], check=True)
     assert not list(check_cluster.installation_id(kube))

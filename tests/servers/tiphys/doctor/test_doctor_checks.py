@@ -9,17 +9,17 @@ from typing import Any
 
 import pytest
 
+from steps.clients.kube.errors import Forbidden
 from tests.help.http_server import Quiet, serving
 from tests.help.orchestration.dead_letters import letter, run
 from tests.help.s3.real import own_s3
 from tests.help.tiphys.controller_objects import MERGE, Object, deployment, put, status
 from tests.help.tiphys.local_install import kube as kube  # Imported as a pytest fixture.
 from tests.help.tiphys.local_install import settings as settings  # Imported as a pytest fixture.
-from tiphys.clients.cluster import Address, Cluster
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
+from tiphys.clients.user import Address
 from tiphys.doctor import check_argo, check_cluster, check_controllers, check_events, check_images, check_s3
 from tiphys.doctor.findings import Finding
-from tiphys.errors import Forbidden
 from tiphys.install import pack, ready, upstream
 from tiphys.install.credentials import S3
 from tiphys.local.process.settings import Settings
@@ -27,24 +27,24 @@ from tiphys.runs import undelivered
 
 
 @pytest.fixture
-def no_controllers(kube: Kube) -> Iterator[None]:
+def no_controllers(kube: ObjectClient) -> Iterator[None]:
     """Delete all Deployments and StatefulSets before and after a test."""
 
     def clear() -> None:
         for kind in ("Deployment", "StatefulSet"):
-            for item in kube.all(kube.resource("apps/v1", kind)):
-                kube.delete(item)
+            for item in kube.objects_of(kube.resource("apps/v1", kind)):
+                kube.delete_object(item)
 
     clear()
     yield
     clear()
 
 
-def check_controller(kube: Kube, part: upstream.Upstream) -> Finding:
+def check_controller(kube: ObjectClient, part: upstream.Upstream) -> Finding:
     return check_controllers.check(kube, part, check_controllers.find_controllers(kube, part))
 
 
-def test_controller_is_checked_for_readiness_version_and_namespace(kube: Kube) -> None:
+def test_controller_is_checked_for_readiness_version_and_namespace(kube: ObjectClient) -> None:
     def check(image: str, ready: int = 1, *args: str) -> tuple[str, str]:
         put(kube, deployment("workflow-controller", f"quay.io/argoproj/{image}", ready, None, *args))
         found = check_controller(kube, upstream.WORKFLOWS)
@@ -83,7 +83,7 @@ def test_controller_is_checked_for_readiness_version_and_namespace(kube: Kube) -
 
 
 @pytest.mark.usefixtures("no_controllers")
-def test_operator_that_watches_the_namespace_is_checked(kube: Kube) -> None:
+def test_operator_that_watches_the_namespace_is_checked(kube: ObjectClient) -> None:
     def add_operator(name: str, namespaces: str, ready: int) -> Finding:
         operator = deployment(name, "example.com/mysql/community-operator:9.3.0-2.2.4", ready)
         variable = {"name": "OPERATOR_NAMESPACES", "value": namespaces}
@@ -99,7 +99,7 @@ def test_operator_that_watches_the_namespace_is_checked(kube: Kube) -> None:
 
 
 @pytest.mark.usefixtures("no_controllers")
-def test_argo_events_without_dead_letters_is_too_old(kube: Kube) -> None:
+def test_argo_events_without_dead_letters_is_too_old(kube: ObjectClient) -> None:
     def check(version: str) -> Finding:
         put(kube, deployment("controller-manager", f"quay.io/argoproj/argo-events:{version}", 1, None, "controller"))
         return check_controller(kube, upstream.EVENTS)
@@ -124,9 +124,9 @@ eventBus:
 
 
 @pytest.mark.usefixtures("no_controllers")
-def test_bus_version_unsupported_by_argo_events_is_an_error(kube: Kube) -> None:
+def test_bus_version_unsupported_by_argo_events_is_an_error(kube: ObjectClient) -> None:
     config = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "ae-controller-manager"}}
-    kube.create({**config, "data": {"controller-config.yaml": BUS_VERSIONS}})
+    kube.create_object({**config, "data": {"controller-config.yaml": BUS_VERSIONS}})
     controller = deployment("ae", "quay.io/argoproj/argo-events:v1.9.10", 1, None, "controller")
     controller["spec"]["template"]["spec"]["volumes"] = [{"name": "config", "configMap": {"name": "gone"}}]
     put(kube, controller)
@@ -148,7 +148,7 @@ def test_bus_version_unsupported_by_argo_events_is_an_error(kube: Kube) -> None:
 
 
 @pytest.mark.usefixtures("no_controllers")
-def test_default_requeue_time_produces_advice_and_no_warning(kube: Kube) -> None:
+def test_default_requeue_time_produces_advice_and_no_warning(kube: ObjectClient) -> None:
     def check() -> list[Finding]:
         return list(check_argo.requeue_time(check_controllers.find_controllers(kube, upstream.WORKFLOWS)))
 
@@ -165,7 +165,7 @@ def test_default_requeue_time_produces_advice_and_no_warning(kube: Kube) -> None
     assert check() == [], "the requeue time is set explicitly"
 
 
-def test_controller_with_a_renamed_image_is_found_by_its_labels(kube: Kube) -> None:
+def test_controller_with_a_renamed_image_is_found_by_its_labels(kube: ObjectClient) -> None:
     labels = {"app.kubernetes.io/part-of": "argo-events", "app.kubernetes.io/component": "controller-manager"}
     put(kube, deployment("ae", "mirror.test/team/ae-build:v1.9.11", 1, labels))
     found = check_controller(kube, upstream.EVENTS)
@@ -175,23 +175,23 @@ def test_controller_with_a_renamed_image_is_found_by_its_labels(kube: Kube) -> N
     assert list(check_controllers._controllers(upstream.WORKFLOWS, [workload])) == []
 
 
-class NamespacedKube(Kube):
+class NamespacedKube(ObjectClient):
     """A client that may not list workloads across all namespaces."""
 
-    def call(self, method: str, path: str, body: Object | None = None, **extra: Any) -> Object:
+    def _call(self, method: str, path: str, action: str, **extra: Any) -> Object:
         """Reject cluster-wide list requests."""
         if path.startswith("/apis/apps/") and "/namespaces/" not in path:
             raise Forbidden("no")
-        return super().call(method, path, body, **extra)
+        return super()._call(method, path, action, **extra)
 
 
-def test_restricted_user_is_shown_which_namespaces_were_searched(kube: Kube) -> None:
-    found = check_controller(NamespacedKube(kube, "dba"), upstream.EVENTS)
+def test_restricted_user_is_shown_which_namespaces_were_searched(kube: ObjectClient) -> None:
+    found = check_controller(NamespacedKube(kube.where).within("dba"), upstream.EVENTS)
     assert found.level == "warning"
     assert found.text.endswith("no controller found in argo-events, dba; you cannot list other namespaces")
 
 
-def test_operator_or_stand_in_is_detected_but_a_sidecar_is_not(kube: Kube) -> None:
+def test_operator_or_stand_in_is_detected_but_a_sidecar_is_not(kube: ObjectClient) -> None:
     image = "container-registry.oracle.com/mysql/community-operator:9.1.0-2.2.2"
     server = deployment("demo", image, 3, {"mysql.oracle.com/cluster": "demo"})
     stand_in_server = deployment("demo2", "registry.invalid/tiphys/mysql-local:9.7.4", 1, {"app": "x"}, "mysqld")
@@ -204,7 +204,7 @@ def test_operator_or_stand_in_is_detected_but_a_sidecar_is_not(kube: Kube) -> No
 
 
 @pytest.mark.usefixtures("no_controllers")
-def test_restricted_pod_security_level_is_a_warning_for_oracles_operator(kube: Kube) -> None:
+def test_restricted_pod_security_level_is_a_warning_for_oracles_operator(kube: ObjectClient) -> None:
     def check(level: str | None) -> Finding:
         space = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "tiphys"}}
         labels = {"metadata": {"labels": {check_cluster.ENFORCE: level}}}
@@ -221,10 +221,10 @@ def test_restricted_pod_security_level_is_a_warning_for_oracles_operator(kube: K
     assert check(None).level == "ok"
 
 
-def test_missing_default_storage_class_is_an_error(kube: Kube) -> None:
+def test_missing_default_storage_class_is_an_error(kube: ObjectClient) -> None:
     path = "/apis/storage.k8s.io/v1/storageclasses"
-    for item in kube.all(kube.resource("storage.k8s.io/v1", "StorageClass")):
-        kube.delete(item)
+    for item in kube.objects_of(kube.resource("storage.k8s.io/v1", "StorageClass")):
+        kube.delete_object(item)
     meta: Object = {"name": "disks"}
     manifest = {
         "apiVersion": "storage.k8s.io/v1",
@@ -235,29 +235,29 @@ def test_missing_default_storage_class_is_an_error(kube: Kube) -> None:
     kube.call("POST", path, manifest)
     found = check_cluster.storage_class(kube)
     assert found.level == "error" and "disks" in found.text
-    in_default = Kube(kube, "default")
+    in_default = kube.within("default")
     for name, level in (("disks", "ok"), ("tapes", "error")):
         data = {"default": f"datadirVolumeClaimTemplate: {{storageClassName: {name}}}"}
         profiles = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "tiphys-profiles"}, "data": data}
         created = kube.call("POST", "/api/v1/namespaces/default/configmaps", profiles)
         found = check_cluster.storage_class(in_default)
         assert found.level == level and name in found.text
-        in_default.delete(created)
+        in_default.delete_object(created)
     annotations = {"metadata": {"annotations": {check_cluster.DEFAULT_CLASS: "true"}}}
     kube.call("PATCH", f"{path}/disks", annotations, content_type=MERGE)
     assert check_cluster.storage_class(kube).level == "ok"
 
 
 def test_the_local_platform_needs_no_storage_class(settings: Settings) -> None:
-    local = Kube(Cluster(Address(settings.kubeconfig, settings, "tiphys")), "tiphys")
+    local = ObjectClient(Address(settings.kubeconfig, settings, "tiphys"))
     assert check_cluster.storage_class(local).level == "ok"
 
 
-def test_undelivered_event_is_a_warning(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_undelivered_event_is_a_warning(kube: ObjectClient, monkeypatch: pytest.MonkeyPatch) -> None:
     assert list(check_events.check(kube)) == []
     for item in (run(), letter("twice"), letter("lost", workflow="t-lost")):
         item["metadata"]["namespace"] = "tiphys"
-        kube.create(item)
+        kube.create_object(item)
     (found,) = check_events.check(kube)
     assert found.level == "warning" and found.text.startswith(
         "accepted events that did not start a run: 1, the latest at 2"
@@ -267,7 +267,7 @@ def test_undelivered_event_is_a_warning(kube: Kube, monkeypatch: pytest.MonkeyPa
     assert list(check_events.check(kube)) == []
 
 
-def test_pods_older_than_an_in_memory_bus_are_a_warning(kube: Kube) -> None:
+def test_pods_older_than_an_in_memory_bus_are_a_warning(kube: ObjectClient) -> None:
     def pod(name: str, label: str, at: str, volume: Object | None = None) -> Object:
         container = {"name": "main", "image": "localhost/x:1"}
         spec: Object = {"containers": [container]}
@@ -280,7 +280,7 @@ def test_pods_older_than_an_in_memory_bus_are_a_warning(kube: Kube) -> None:
             "metadata": {"name": name, "labels": {label: "default"}},
             "spec": spec,
         }
-        kube.create(item)
+        kube.create_object(item)
         patch = {"status": {"phase": "Running", "startTime": at, "containerStatuses": [state]}}
         kube.call("PATCH", f"{kube.path_of(item)}/status", patch, content_type=MERGE)
         return item
@@ -290,23 +290,23 @@ def test_pods_older_than_an_in_memory_bus_are_a_warning(kube: Kube) -> None:
     assert list(check_events.streams(kube)) == [], "there is no bus"
     manifest.append(pod("bus-0", "eventbus-name", early, {"emptyDir": {}}))
     assert list(check_events.streams(kube)) == [], "all pods started at the same time"
-    kube.delete(manifest.pop())
+    kube.delete_object(manifest.pop())
     manifest.append(pod("bus-0", "eventbus-name", late, {"emptyDir": {}}))
     (found,) = check_events.streams(kube)
     assert found.level == "warning" and "lost its streams" in found.text
     assert found.fix[-1] == "kubectl -n tiphys delete pod sensor webhook"
-    kube.delete(manifest.pop())
+    kube.delete_object(manifest.pop())
     manifest.append(pod("bus-0", "eventbus-name", late, {"persistentVolumeClaim": {"claimName": "c"}}))
     assert list(check_events.streams(kube)) == [], "a persistent volume keeps the streams"
     for item in manifest:
-        kube.delete(item)
+        kube.delete_object(item)
 
 
-def test_crashing_bus_is_named_before_its_crashing_clients(kube: Kube) -> None:
+def test_crashing_bus_is_named_before_its_crashing_clients(kube: ObjectClient) -> None:
     def pod(name: str, label: str, is_ready: bool) -> Object:
         spec = {"containers": [{"name": "main", "image": "localhost/x:1"}]}
         item = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {label: "x"}}, "spec": spec}
-        kube.create(item)
+        kube.create_object(item)
         status = {"containerStatuses": [{"name": "main", "restartCount": 2, "ready": is_ready}]}
         kube.call("PATCH", f"{kube.path_of(item)}/status", {"status": status}, content_type=MERGE)
         return item
@@ -321,12 +321,12 @@ def test_crashing_bus_is_named_before_its_crashing_clients(kube: Kube) -> None:
     (found,) = check_events.pods(kube)
     assert found.text.endswith("keep crashing: bus-0") and "fsGroup" in found.fix[-1]
     for item in created:
-        kube.delete(item)
+        kube.delete_object(item)
 
 
-def test_install_waits_until_event_source_pods_are_ready(kube: Kube) -> None:
+def test_install_waits_until_event_source_pods_are_ready(kube: ObjectClient) -> None:
     source = {"apiVersion": "argoproj.io/v1alpha1", "kind": "EventSource", "metadata": {"name": "bell"}, "spec": {}}
-    kube.create(source)
+    kube.create_object(source)
     assert list(ready.watch(kube, [source], 0)) == [{"EventSource/bell": "Argo Events has not reconciled it yet"}]
     put(kube, {**source, "status": {"conditions": [{"type": "Deployed", "status": "True"}]}})
     assert list(ready.watch(kube, [source], 0)) == [{"EventSource/bell": "0 of 1 pods are ready"}]
@@ -345,7 +345,7 @@ def test_install_waits_until_event_source_pods_are_ready(kube: Kube) -> None:
 
 
 @pytest.mark.usefixtures("versitygw")
-def test_s3_check_uses_the_settings_that_steps_receive(kube: Kube, tmp_path: Path) -> None:
+def test_s3_check_uses_the_settings_that_steps_receive(kube: ObjectClient, tmp_path: Path) -> None:
     with own_s3(tmp_path, 85) as (_, keys):
         given = S3(keys.bucket, keys.endpoint, keys.region, keys.access_key, keys.secret_key)
         assert check_s3.check(kube, given).level == "ok"
@@ -360,7 +360,7 @@ def test_s3_check_uses_the_settings_that_steps_receive(kube: Kube, tmp_path: Pat
     assert check_s3.check(kube, inside).level == "warning", "an in-cluster endpoint cannot be checked from outside"
 
 
-def test_missing_or_invalid_image_pull_secret_is_a_warning(kube: Kube) -> None:
+def test_missing_or_invalid_image_pull_secret_is_a_warning(kube: ObjectClient) -> None:
     account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "a"}}
     pulling = account | {"imagePullSecrets": [{"name": "registry"}]}
 
@@ -370,7 +370,7 @@ def test_missing_or_invalid_image_pull_secret_is_a_warning(kube: Kube) -> None:
     assert list(check_images.check(kube, [account])) == []
     assert found() == [("warning", f"no Secret registry in {kube.namespace}")]
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "registry"}, "data": {"keystore": "/u3+7Q=="}}
-    kube.create(secret)
+    kube.create_object(secret)
     ((level, text),) = found()
     assert level == "warning" and "it has keystore)" in text
     kube.call("PATCH", kube.path_of(secret), {"data": {".dockerconfigjson": "e30="}}, content_type=MERGE)
@@ -386,11 +386,13 @@ def test_missing_or_invalid_image_pull_secret_is_a_warning(kube: Kube) -> None:
         ("volume", {"replicas": 1, "persistence": {}}, True),
     ],
 )
-def test_bus_that_loses_its_streams_is_reported(kube: Kube, name: str, jetstream: Object, survives: bool) -> None:
-    other = Kube(Cluster(Address(kube.where.kubeconfig, None, name)), name)
-    other.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+def test_bus_that_loses_its_streams_is_reported(
+    kube: ObjectClient, name: str, jetstream: Object, survives: bool
+) -> None:
+    other = ObjectClient(Address(kube.where.kubeconfig, None, name))
+    other.create_object({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
     bus = {"apiVersion": "argoproj.io/v1alpha1", "kind": "EventBus", "metadata": {"name": "default"}}
-    other.create({**bus, "spec": {"jetstream": {"version": "latest", **jetstream}}})
+    other.create_object({**bus, "spec": {"jetstream": {"version": "latest", **jetstream}}})
     assert ("event-bus-storage" not in [finding.check for finding in check_cluster.event_bus(other)]) == survives
 
 

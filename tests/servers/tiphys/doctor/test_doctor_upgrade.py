@@ -27,7 +27,7 @@ OWN_IMAGE = "registry.example.com/step"
 
 
 def make_old(kube):
-    for template in kube.list("workflowtemplates"):
+    for template in kube.all("workflowtemplates"):
         old = json.loads(json.dumps({"spec": template["spec"]}).replace(version("tiphys"), "0.9.0"))
         patch(kube, named(ARGO, "WorkflowTemplate", template["metadata"]["name"]), old)
 
@@ -60,7 +60,7 @@ def follow(api, finding):
 def test_only_an_old_installation_that_needs_a_step_gets_a_finding(team):
     assert steps(team) == []
     labels = {"tiphys.dev/template": "rotate-credentials"}
-    team.create(named(ARGO, "Workflow", "rotation", metadata={"labels": labels}, spec={}))
+    team.create_object(named(ARGO, "Workflow", "rotation", metadata={"labels": labels}, spec={}))
     assert "keep-old=true" in tiphys("doctor --skip-image", code=31)
     assert "keep-old=true" in tiphys("install --no-wait --force-conflicts")
     assert steps(team) == []
@@ -69,7 +69,7 @@ def test_only_an_old_installation_that_needs_a_step_gets_a_finding(team):
 def test_former_default_image_and_kustomize_need_the_name(team):
     (preloaded,) = steps(team, "ghcr.io/tiphys/step")
     assert f"ghcr.io/tiphys/step:{version('tiphys')}" in preloaded.text
-    team.delete(team.find(named("v1", "ConfigMap", applyset.PARENT)))
+    team.delete_object(team.find_object(named("v1", "ConfigMap", applyset.PARENT)))
     (kustomize,) = steps(team)
     assert "registry.invalid/tiphys/step" in kustomize.text
 
@@ -100,7 +100,9 @@ def test_printed_command_saves_the_namespace_from_pruning(team, own_api):
 
 @needs_kubectl
 def test_account_of_a_custom_runbook_needs_port_forwards(team, own_api):
-    team.create(named(ARGO, "WorkflowTemplate", "mine", metadata={"labels": OURS}, spec={"serviceAccountName": "dba"}))
+    team.create_object(
+        named(ARGO, "WorkflowTemplate", "mine", metadata={"labels": OURS}, spec={"serviceAccountName": "dba"})
+    )
     (finding,) = steps(team)
     assert finding.text.endswith(" to dba")
     follow(own_api, finding)
@@ -109,12 +111,12 @@ def test_account_of_a_custom_runbook_needs_port_forwards(team, own_api):
 
 def test_move_needs_a_ca_or_a_fingerprint(team):
     cluster = named("mysql.oracle.com/v2", "InnoDBCluster", "shop", spec={"secretName": "shop", "instances": 1})
-    team.create(cluster)
-    move = {"cluster": "shop", "uid": team.find(cluster)["metadata"]["uid"], "secret": "old", "has_gtids": True}
+    team.create_object(cluster)
+    move = {"cluster": "shop", "uid": team.find_object(cluster)["metadata"]["uid"], "secret": "old", "has_gtids": True}
     record = json.dumps(move | {"id": "", "login": "", "server": ""})
     patch(team, cluster, {"metadata": {"annotations": {"tiphys.dev/move": record}}})
     assert "the moves could not be checked" in steps(team)[0].text
-    team.create(named("v1", "Secret", "old", stringData={"host": "db.example.com"}))
+    team.create_object(named("v1", "Secret", "old", stringData={"host": "db.example.com"}))
     (finding,) = steps(team)
     assert "the move into shop" in finding.text
     patch(team, named("v1", "Secret", "old"), {"stringData": {"fingerprint": "00" * 32}})
@@ -137,10 +139,12 @@ def test_server_that_cannot_be_verified_stops_the_upgrade(present, team):
 
 def test_plain_backups_and_binlogs_concern_only_an_installation_with_a_key(team, server, empty_bucket, monkeypatch):
     location = {"endpoint": empty_bucket.client.meta.endpoint_url, "region": "us-east-1", "bucket": empty_bucket.name}
-    team.create(
+    team.create_object(
         named("v1", "Secret", "tiphys-s3", stringData=location | {"accessKey": "key", "secretKey": "secret-of-tests"})
     )
-    team.create(named("mysql.oracle.com/v2", "InnoDBCluster", "shop", spec={"secretName": "shop", "instances": 1}))
+    team.create_object(
+        named("mysql.oracle.com/v2", "InnoDBCluster", "shop", spec={"secretName": "shop", "instances": 1})
+    )
     as_new(server)
     sql(server, "CREATE SCHEMA shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY)")
     shop = Archived([server], empty_bucket, "shop")
@@ -148,7 +152,7 @@ def test_plain_backups_and_binlogs_concern_only_an_installation_with_a_key(team,
     assert steps(team) == []
 
     key = new_key()
-    team.create(named("v1", "Secret", "tiphys-backup-key", stringData={"key": key}))
+    team.create_object(named("v1", "Secret", "tiphys-backup-key", stringData={"key": key}))
     with shop.archiving(), monkeypatch.context() as with_key:
         with_key.setenv("TIPHYS_BACKUP_KEY", key)
         before_plain_binlogs = shop.back_up()

@@ -9,6 +9,7 @@ import pytest
 from click.testing import CliRunner
 from hera.workflows import models
 
+from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.workflows import INSTANCE_LABEL
 from steps.cluster.model.people import APPROVED_BY, CREATOR, RESUBMITTED, SUBMITTED_BY, Person, people_of
 from steps.core.runbook import declarations
@@ -22,7 +23,7 @@ from tiphys.argo.arguments import declared, workflow
 from tiphys.argo.rules import rules_by_parameter
 from tiphys.cli import cli
 from tiphys.doctor import check_delegation
-from tiphys.errors import Denied, Forbidden, NotFound
+from tiphys.errors import Denied
 from tiphys.install import images, pack
 from tiphys.install.delegation import probe
 from tiphys.install.delegation.rules import RULES
@@ -78,12 +79,14 @@ def users(tmp_path_factory):
         tiphys(admin, *INSTALL, "--delegation")
         for name, (group, resource, verbs) in OWN_ROLES.items():
             rule = {"apiGroups": [group], "resources": [resource], "verbs": verbs}
-            admin.create({"apiVersion": RBAC, "kind": "Role", "metadata": {"name": name}, "rules": [rule]})
+            admin.create_object({"apiVersion": RBAC, "kind": "Role", "metadata": {"name": name}, "rules": [rule]})
         for user, roles in ROLES.items():
             for role in roles:
                 binding = {"roleRef": {"kind": "Role", "name": role}, "subjects": [{"kind": "User", "name": user}]}
-                admin.create({"apiVersion": RBAC, "kind": "RoleBinding", "metadata": {"generateName": role}, **binding})
-        eventually(lambda: clients[user].is_allowed("create", "argoproj.io", "workflows", NAMESPACE))
+                admin.create_object(
+                    {"apiVersion": RBAC, "kind": "RoleBinding", "metadata": {"generateName": role}, **binding}
+                )
+        eventually(lambda: clients[user].may("create", "workflows", group="argoproj.io", namespace=NAMESPACE))
         yield clients
 
 
@@ -95,10 +98,10 @@ def templates():
 
 def decision(client, method, body, name=""):
     try:
-        client.call(method, f"{client.argo('workflows')}/{name}".rstrip("/"), body, query={"dryRun": "All"})
+        client.call(method, f"{client.path('workflows')}/{name}".rstrip("/"), body, query={"dryRun": "All"})
     except Denied as error:
-        named = re.search(r"\(rule (\S+)\)$", error.message)
-        return named[1] if named else error.message
+        named = re.search(r"\(rule (\S+)\)$", str(error))
+        return named[1] if named else str(error)
     return OK
 
 
@@ -116,7 +119,7 @@ def update(client, run, patch):
 
 def waiting(users, user=OPERATOR, run=None):
     """Submit a run, and give it the status that it has while its form is open."""
-    run = users[user].call("POST", users[user].argo("workflows"), run or new_run(user, "rolling-restart"))
+    run = users[user].call("POST", users[user].path("workflows"), run or new_run(user, "rolling-restart"))
     spec = templates()["rolling-restart"]["spec"]
     [outputs] = [each["outputs"] for each in spec["templates"] if each["name"] == "approval-form"]
     nodes = {f"step-{number}": {"type": "Pod", "phase": "Running", "outputs": outputs} for number in range(200)}
@@ -303,13 +306,13 @@ def test_other_fields_of_the_schema_cannot_be_changed(users, run):
 def test_delegates_cannot_read_secrets_or_delete_runs(users, run):
     for user in ("developer", OPERATOR, APPROVER):
         with pytest.raises(Forbidden):
-            users[user].list("secrets")
+            users[user].all("secrets")
         with pytest.raises(Forbidden):
             users[user].secret("tiphys-s3")
         with pytest.raises(NotFound):
             users[user].secret("tiphys-reports")
         with pytest.raises(Forbidden):
-            users[user].delete(run)
+            users[user].delete_object(run)
 
 
 @pytest.mark.parametrize(
@@ -367,8 +370,8 @@ def assert_roles_never_lacked_the_policy(admin):
 
 
 def new_namespace(users, name):
-    users[ADMIN].create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
-    return users[ADMIN].in_namespace(name)
+    users[ADMIN].create_object({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+    return users[ADMIN].within(name)
 
 
 def test_installer_never_leaves_roles_without_the_policy(users, monkeypatch):
@@ -431,13 +434,13 @@ def test_doctor_warns_about_the_name_of_a_session(users, user):
     try:
         assert user in warnings(users[ADMIN])[0]
     finally:
-        users[ADMIN].delete(run)
+        users[ADMIN].delete_object(run)
 
 
 def test_doctor_finds_roles_without_the_policy(users):
     admin = new_namespace(users, "unguarded")
     role = users[ADMIN].readable(RBAC, "Role", labels=PART)[0]
-    admin.create(role | metadata(name="tiphys-developer", labels=role["metadata"]["labels"]))
+    admin.create_object(role | metadata(name="tiphys-developer", labels=role["metadata"]["labels"]))
     [finding] = check_delegation.check(admin)
     assert finding.level == "error"
     program, *words = finding.fix[-1].split()

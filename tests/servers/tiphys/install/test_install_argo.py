@@ -8,6 +8,7 @@ import subprocess
 import pytest
 import yaml
 
+from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.workflows import INSTANCE_LABEL
 from steps.cluster.model.policy.mirror import MIRROR_ANNOTATION
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
@@ -22,7 +23,6 @@ from tests.help.tiphys.local_install import kube as kube  # Imported as a pytest
 from tests.help.tiphys.local_install import settings as settings  # Imported as a pytest fixture.
 from tests.help.tiphys.local_install import small_pack as small_pack  # Imported as a pytest fixture.
 from tiphys.doctor import argo_config, check_argo, check_controllers
-from tiphys.errors import Forbidden
 from tiphys.install import instance, pack, upstream
 
 pytestmark = pytest.mark.variation
@@ -37,12 +37,12 @@ def controller(kube):
         workload = deployment(f"argo-{len(created)}", "quay.io/argoproj/workflow-controller:v4.1.2", 1, None, *args)
         config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data}
         put(kube, workload)
-        kube.create(config_map)
+        kube.create_object(config_map)
         created.extend([workload, config_map])
 
     yield add
     for item in created:
-        kube.delete(item)
+        kube.delete_object(item)
 
 
 def check(kube, instance_id="", seen_all=True):
@@ -96,7 +96,7 @@ def test_archivers_count_against_the_limit_in_the_namespace_label(kube, controll
     label("2")
     (finding,) = check(kube)
     label(None)
-    kube.delete(cluster)
+    kube.delete_object(cluster)
     assert finding.level == "error" and "archivers use 1 of them" in finding.text
     assert finding.fix[0].endswith("parallelism-limit=7 --field-manager=tiphys-admin")
 
@@ -108,7 +108,7 @@ def test_mirrors_and_followers_count_against_the_limit(kube, controller):
     patch = {"metadata": {"annotations": {ROLE_ANNOTATION: role, MIRROR_ANNOTATION: "to=second"}}}
     kube.call("PATCH", kube.path_of(cluster), patch, content_type=MERGE)
     (finding,) = check(kube)
-    kube.delete(cluster)
+    kube.delete_object(cluster)
     assert finding.level == "error" and "use 2 of them" in finding.text
 
 
@@ -124,14 +124,14 @@ def test_the_controller_with_the_same_instance_id_is_checked(kube, controller):
 
 def test_an_unreadable_configuration_is_only_a_warning(kube, controller, monkeypatch):
     controller({"instanceID": "ci"})
-    call = kube.call
+    call = kube._call
 
     def without_config_maps(method, path, *rest, **extra):
         if "/configmaps/" in path and method == "GET":
             raise Forbidden("not allowed")
         return call(method, path, *rest, **extra)
 
-    monkeypatch.setattr(kube, "call", without_config_maps)
+    monkeypatch.setattr(kube, "_call", without_config_maps)
     (finding,) = check(kube)
     assert finding.level == "warning" and "you do not have permission to read it" in finding.text and not finding.blocks
 
@@ -162,7 +162,7 @@ def test_instance_id_is_set_on_all_run_sources_and_kept_until_removed(kube, cont
     assert instance_findings() == []
 
     patch = {"metadata": {"labels": {INSTANCE_LABEL: None}}}
-    kube.call("PATCH", f"{kube.argo('cronworkflows')}/reap", patch, content_type=MERGE)
+    kube.call("PATCH", f"{kube.path('cronworkflows')}/reap", patch, content_type=MERGE)
     assert [text.partition(":")[0] for text in instance_findings()] == ["CronWorkflow/reap"]
 
     install("--instance-id", "none")

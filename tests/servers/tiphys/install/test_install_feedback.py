@@ -13,7 +13,7 @@ import pytest
 
 from steps.core import polling
 from tests.help.tiphys.install import ARGO, MERGE, connect, named, tiphys, versions
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
 from tiphys.commands import install
 from tiphys.doctor import check_step_image
 from tiphys.doctor.findings import Finding
@@ -26,7 +26,7 @@ BACK_OFF = {"waiting": {"reason": "ImagePullBackOff", "message": "Back-off"}}
 @pytest.fixture
 def team(api, monkeypatch, request):
     kube = connect(api, monkeypatch, f"team-{abs(hash(request.node.name))}")
-    kube.create(named("v1", "Node", "worker"))
+    kube.create_object(named("v1", "Node", "worker"))
     return kube
 
 
@@ -37,7 +37,7 @@ def set_status(kube, item, status):
 class Kubelet(polling.Clock):
     """A fake clock. Each sleep applies the next of `statuses` to the pods, or raises it if it is an exception."""
 
-    def __init__(self, kube: Kube, *statuses):
+    def __init__(self, kube: ObjectClient, *statuses):
         self.kube = kube
         self.statuses = list(statuses)
         self.seconds = 0.0
@@ -52,7 +52,7 @@ class Kubelet(polling.Clock):
         status = self.statuses.pop(0)
         if isinstance(status, BaseException):
             raise status
-        for pod in self.kube.all(self.kube.resource("v1", "Pod")):
+        for pod in self.kube.objects_of(self.kube.resource("v1", "Pod")):
             set_status(self.kube, pod, {"containerStatuses": [{"name": "main", **status}]})
 
 
@@ -85,8 +85,8 @@ def test_image_check_reports_the_outcome_and_removes_its_pod(team, states, level
 def test_build_command_names_the_platform_of_the_steps_nodes(team, request, selector, platforms):
     for pool, architecture in {"graviton": "arm64", "mainframe": "s390x"}.items():
         node = named("v1", "Node", pool, metadata={"labels": {"pool": pool, "kubernetes.io/arch": architecture}})
-        team.create(node)
-        request.addfinalizer(partial(team.delete, node))
+        team.create_object(node)
+        request.addfinalizer(partial(team.delete_object, node))
     image = replace(IMAGE, placement={"nodeSelector": selector})
     with polling.use_clock(Kubelet(team, {"state": exited("exec format error", 255)})):
         finding = check_step_image.check(team, image, 2)
@@ -122,10 +122,10 @@ def test_install_changes_nothing_if_the_image_cannot_be_pulled(team):
 
 def test_pod_that_fails_shortly_after_its_start_is_not_ready(team):
     bus = named(ARGO, "EventBus", "default", spec={})
-    team.create(bus)
+    team.create_object(bus)
     set_status(team, bus, {"conditions": [{"type": "Deployed", "status": "True"}]})
     spec = {"containers": [{"name": "main", "image": "localhost/nats:1"}]}
-    team.create(named("v1", "Pod", "bus-0", metadata={"labels": {"eventbus-name": "default"}}, spec=spec))
+    team.create_object(named("v1", "Pod", "bus-0", metadata={"labels": {"eventbus-name": "default"}}, spec=spec))
     running = {"ready": True, "state": {"running": {}}}
     failed = {"ready": False, "state": {"terminated": {"reason": "Error"}}}
     with polling.use_clock(Kubelet(team, running, running, failed)):
@@ -138,10 +138,10 @@ def test_pod_that_fails_shortly_after_its_start_is_not_ready(team):
 def test_terminal_names_a_pods_trouble_only_if_it_lasts(team, monkeypatch, capsys, bad_polls, times_named):
     monkeypatch.setattr(ready, "TROUBLE_SECONDS", 5)
     bus = named(ARGO, "EventBus", "default", spec={})
-    team.create(bus)
+    team.create_object(bus)
     set_status(team, bus, {"conditions": [{"type": "Deployed", "status": "True"}]})
     spec = {"containers": [{"name": "main", "image": "localhost/nats:1"}]}
-    team.create(named("v1", "Pod", "bus-0", metadata={"labels": {"eventbus-name": "default"}}, spec=spec))
+    team.create_object(named("v1", "Pod", "bus-0", metadata={"labels": {"eventbus-name": "default"}}, spec=spec))
     statuses = [{"ready": False, "state": BACK_OFF}] * bad_polls + [{"ready": True, "state": {"running": {}}}]
     with polling.use_clock(Kubelet(team, *statuses)):
         install._wait(team, [bus], 20, 0, set(), lists_objects=False)
@@ -166,8 +166,8 @@ def test_clusters_are_listed_with_their_labels_and_declarations(team):
     assert "deploy-cluster" in "\n".join(next_steps.clusters("shop", next_steps.find_clusters(team)))
     for name, labels in (("a", {"tiphys.dev/drills": "allowed"}), ("b", {}), ("c", {"tiphys.dev/scratch": "run"})):
         spec = {"secretName": "root", "instances": 1}
-        team.create(named("mysql.oracle.com/v2", "InnoDBCluster", name, metadata={"labels": labels}, spec=spec))
-    team.create(named("v1", "ConfigMap", "tiphys-clusters", data={"b": "labels: {tiphys.dev/backups: on}"}))
+        team.create_object(named("mysql.oracle.com/v2", "InnoDBCluster", name, metadata={"labels": labels}, spec=spec))
+    team.create_object(named("v1", "ConfigMap", "tiphys-clusters", data={"b": "labels: {tiphys.dev/backups: on}"}))
     found = next_steps.find_clusters(team)
     assert found == {"a": ["drills"], "b": ["backups"]}
     text = "\n".join(next_steps.clusters("shop", found))

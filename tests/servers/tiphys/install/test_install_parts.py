@@ -54,7 +54,7 @@ def install_with_helm(kube):
         if item["metadata"]["name"] in ("backup", "failover-drill", "tiphys-settings"):
             item["metadata"]["labels"] |= HELM["labels"]
             item["metadata"].setdefault("annotations", {}).update(HELM["annotations"])
-            kube.create(item)
+            kube.create_object(item)
 
 
 def test_namespace_admin_manages_the_kit_without_argo_events(team):
@@ -98,7 +98,7 @@ def test_helm_kit_is_refused_but_can_be_granted_node_permissions(team):
     assert node_bindings(team) == suffixed("orders")
     assert versions(team, "v1", "ConfigMap") | versions(team, ARGO, "WorkflowTemplate") == before
 
-    team.create(named(ARGO, "Workflow", "drain", spec={"workflowTemplateRef": {"name": "node-drain-drill"}}))
+    team.create_object(named(ARGO, "Workflow", "drain", spec={"workflowTemplateRef": {"name": "node-drain-drill"}}))
     assert "run drain has not ended" in tiphys("uninstall -n orders --only-node-permissions", code=1)
     tiphys("uninstall -n orders --only-node-permissions --force")
     assert not [name for name in versions(team, RBAC, "ClusterRole", "ClusterRoleBinding") if "tiphys" in name]
@@ -118,8 +118,8 @@ def test_doctor_checks_a_helm_kit_in_the_namespace_of_the_context(team):
 
 
 def test_foreign_template_and_schedule_are_not_overwritten(team):
-    team.create(named(ARGO, "WorkflowTemplate", "backup", spec={"entrypoint": "mine"}))
-    team.create(named(ARGO, "CronWorkflow", "reap", spec={"schedules": ["0 0 * * *"], "workflowSpec": {}}))
+    team.create_object(named(ARGO, "WorkflowTemplate", "backup", spec={"entrypoint": "mine"}))
+    team.create_object(named(ARGO, "CronWorkflow", "reap", spec={"schedules": ["0 0 * * *"], "workflowSpec": {}}))
     before = versions(team, ARGO, "WorkflowTemplate", "CronWorkflow") | versions(team, "v1", "ConfigMap")
     output = install("-n orders --kit --force-conflicts", code=1)
     assert "WorkflowTemplate/backup exists" in output and "CronWorkflow/reap exists" in output
@@ -142,7 +142,7 @@ def test_contradictory_options_are_refused(api, monkeypatch, options, message):
 
 @pytest.mark.soak
 def test_second_namespace_is_independent_of_the_first(team):
-    first = team.in_namespace("tiphys")
+    first = team.within("tiphys")
     install(S3)
     install("--node-permissions")
     assert node_bindings(first) == suffixed("tiphys")
@@ -171,7 +171,7 @@ def test_second_namespace_is_independent_of_the_first(team):
 
 @pytest.mark.soak
 def test_upgrade_keeps_names_namespace_and_kill_switch(team):
-    old = team.in_namespace("dba")
+    old = team.within("dba")
     objects = pack.load(pack.InstallOptions(), "dba").objects
     for item in objects:
         # Simulate an earlier release, whose manifests set the kill switch and had no `tiphys.dev/part` label.
@@ -217,9 +217,9 @@ def test_undo_needs_no_repository_until_s3_is_configured(team):
 
 @pytest.mark.soak
 def test_own_bus_repository_and_runs_of_a_team_are_left_alone(team):
-    team.create(named(ARGO, "EventBus", "default", spec={"jetstream": {"version": "2.10.10"}}))
-    team.create(named("v1", "ConfigMap", "artifact-repositories", data={"default": "gcs: {}"}))
-    team.create(named(ARGO, "Workflow", "etl", spec={"templates": [{"name": "main"}]}))
+    team.create_object(named(ARGO, "EventBus", "default", spec={"jetstream": {"version": "2.10.10"}}))
+    team.create_object(named("v1", "ConfigMap", "artifact-repositories", data={"default": "gcs: {}"}))
+    team.create_object(named(ARGO, "Workflow", "etl", spec={"templates": [{"name": "main"}]}))
 
     def state():
         return versions(team, ARGO, "EventBus", "Workflow"), team.config_map("artifact-repositories")
@@ -236,7 +236,7 @@ def test_own_bus_repository_and_runs_of_a_team_are_left_alone(team):
 @pytest.mark.soak
 def test_bus_stays_while_another_sensor_uses_it(team):
     install("-n orders")
-    team.create(named(ARGO, "Sensor", "mine", spec={"dependencies": [], "triggers": []}))
+    team.create_object(named(ARGO, "Sensor", "mine", spec={"dependencies": [], "triggers": []}))
     assert "kept, because others use it: EventBus/default" in install("-n orders --no-events")
     assert "EventBus/default is kept, because it is used by Sensor/mine" in tiphys("uninstall -n orders --yes")
     assert set(versions(team, ARGO, "EventBus", "Sensor")) == {"EventBus/default", "Sensor/mine"}
@@ -244,10 +244,10 @@ def test_bus_stays_while_another_sensor_uses_it(team):
 
 @pytest.mark.soak
 def test_teams_on_a_shared_bus_are_installed_and_removed_separately(team):
-    shared = team.in_namespace("bus")
-    team.create(named("v1", "Namespace", "bus"))
+    shared = team.within("bus")
+    team.create_object(named("v1", "Namespace", "bus"))
     assert "no EventBus default in namespace bus" in tiphys(f"install -n orders {IMAGE} --events-namespace bus", code=1)
-    shared.create(named(ARGO, "EventBus", "default", spec={"jetstream": {"version": "latest"}}))
+    shared.create_object(named(ARGO, "EventBus", "default", spec={"jetstream": {"version": "latest"}}))
 
     def state():
         core = versions(shared, "v1", "Secret", "ServiceAccount", "ConfigMap")

@@ -26,21 +26,21 @@ BUCKET = "--s3-bucket outside --s3-endpoint http://127.0.0.1:9000 --s3-keys none
 
 
 def test_options_and_keys_are_remembered_and_the_claim_is_never_deleted(api, monkeypatch):
-    kube = connect(api, monkeypatch, "other").in_namespace("kept")
+    kube = connect(api, monkeypatch, "other").within("kept")
     output = install("-n kept --kit --backup-volume 1Gi --overlay network-policies")
     assert f"NetworkPolicy/{NAME}" in output and "No change" in install("-n kept")
-    claim, template = kube.find(CLAIM), kube.find(DEPLOYMENT)["spec"]["template"]
+    claim, template = kube.find_object(CLAIM), kube.find_object(DEPLOYMENT)["spec"]["template"]
     assert template["spec"]["containers"][1]["image"].endswith(f":{version('tiphys')}")
-    kube.delete(named("v1", "Secret", "tiphys-s3"))
+    kube.delete_object(named("v1", "Secret", "tiphys-s3"))
     install("-n kept")
-    assert kube.find(DEPLOYMENT)["spec"]["template"] != template, "new keys need a new pod"
-    assert "The namespace stays" in tiphys("uninstall -n kept --yes") and not kube.find(DEPLOYMENT)
+    assert kube.find_object(DEPLOYMENT)["spec"]["template"] != template, "new keys need a new pod"
+    assert "The namespace stays" in tiphys("uninstall -n kept --yes") and not kube.find_object(DEPLOYMENT)
     install("-n kept --kit --backup-volume 1Gi")
     install(f"-n kept --backup-claim {NAME}")
     assert "To enlarge" in install("-n kept --backup-volume 2Gi", code=1)
     assert "--backup-volume none" in install(f"-n kept {BUCKET}", code=1)
     install(f"-n kept --backup-volume none {BUCKET}")
-    assert not kube.find(DEPLOYMENT) and kube.find(CLAIM) == claim
+    assert not kube.find_object(DEPLOYMENT) and kube.find_object(CLAIM) == claim
     assert "the bucket outside" in install("-n kept --backup-volume 1Gi", code=1)
 
 
@@ -59,7 +59,7 @@ def test_options_and_keys_are_remembered_and_the_claim_is_never_deleted(api, mon
 def test_bad_options_change_nothing(api, monkeypatch, options, message):
     kube = connect(api, monkeypatch, "refused")
     assert message in install(f"-n refused {options}", code=1)
-    assert not kube.find(named("v1", "ConfigMap", "tiphys-install"))
+    assert not kube.find_object(named("v1", "ConfigMap", "tiphys-install"))
 
 
 def test_commands_reach_the_gateway_without_a_manual_forward(api, monkeypatch, tmp_path):
@@ -67,9 +67,9 @@ def test_commands_reach_the_gateway_without_a_manual_forward(api, monkeypatch, t
     output = tiphys(f"install {IMAGE} --kit --skip-checks --timeout 0 --backup-volume 1Gi", code=1)
     assert f"Deployment/{NAME}: 0 of 1 pods are ready" in output
     assert "no ready pod" in check_s3.check(kube, None).text
-    keys, template = kube.secret("tiphys-s3"), kube.find(DEPLOYMENT)["spec"]["template"]
+    keys, template = kube.secret("tiphys-s3"), kube.find_object(DEPLOYMENT)["spec"]["template"]
     with GatewayPod(tmp_path, keys["accessKey"], keys["secretKey"]) as pod:
-        kube.create(named("v1", "Pod", "gateway", **template))
+        kube.create_object(named("v1", "Pod", "gateway", **template))
         status = {"status": {"podIP": pod.host, "conditions": [{"type": "Ready", "status": "True"}]}}
         kube.call("PATCH", "/api/v1/namespaces/tiphys/pods/gateway/status", status, content_type=MERGE)
         generated = GeneratedArchive(pod.bucket).add()
@@ -85,13 +85,13 @@ def test_commands_reach_the_gateway_without_a_manual_forward(api, monkeypatch, t
 def test_only_the_installers_claim_is_given_to_a_denied_gateway(api, monkeypatch):
     kube, created = connect(api, monkeypatch, "denied"), []
     install("-n denied --kit --backup-volume 1Gi")
-    kube.create(named("v1", "Pod", "gateway", **kube.find(DEPLOYMENT)["spec"]["template"]))
+    kube.create_object(named("v1", "Pod", "gateway", **kube.find_object(DEPLOYMENT)["spec"]["template"]))
 
     def set_status(name, **status):
         path = f"/api/v1/namespaces/denied/pods/{name}/status"
         kube.call("PATCH", path, {"status": status}, content_type=MERGE)
 
-    def run(_kube, pod, create=kube.create):
+    def run(_kube, pod, create=kube.create_object):
         create(pod)
         created.append(pod)
         set_status(pod["metadata"]["name"], phase="Succeeded" if len(created) == 1 else "Failed")
@@ -100,7 +100,7 @@ def test_only_the_installers_claim_is_given_to_a_denied_gateway(api, monkeypatch
         assert not volume_owner.find_denied_gateway(kube)
         set_status("gateway", containerStatuses=[{"name": "proxy", "state": {"terminated": {"exitCode": code}}}])
     gateway = volume_owner.find_denied_gateway(kube)
-    monkeypatch.setattr(type(kube), "create", run)
+    monkeypatch.setattr(type(kube), "create_object", run)
     volume_owner.change_owner(kube, gateway)
     assert created[0]["metadata"]["labels"] == gateway["metadata"]["labels"] | {
         "app.kubernetes.io/name": f"{NAME}-owner"
@@ -112,7 +112,7 @@ def test_only_the_installers_claim_is_given_to_a_denied_gateway(api, monkeypatch
     gateway["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] = "shared"
     with pytest.raises(ToolError, match="the claim shared ignores fsGroup"):
         volume_owner.change_owner(kube, gateway)
-    assert len(created) == 2 and not kube.find(created[0])
+    assert len(created) == 2 and not kube.find_object(created[0])
 
 
 @pytest.mark.parametrize("volume", [{"size": "5Gi"}, {"existingClaim": "nfs", "image": "example.com/gateway:1"}])
@@ -140,11 +140,11 @@ def test_helm_keeps_the_keys_and_the_claim(helm, api, monkeypatch):
 
     assert "not both" in apply("install", {"backupVolume": {"size": "1Gi", "existingClaim": "a"}}, ok=False)
     assert "a volume or a bucket" in apply("install", volume | {"artifactRepository": {"bucket": "abc"}}, ok=False)
-    kube.create(named("v1", "Secret", "own", stringData={"bucket": "outside"}))
+    kube.create_object(named("v1", "Secret", "own", stringData={"bucket": "outside"}))
     assert "the bucket outside" in apply("install", volume | {"s3": {"existingSecret": "own"}}, ok=False)
     assert "no disaster recovery" in apply("install", volume)
     keys = kube.secret("tiphys-s3")
     apply("upgrade", volume | {"commonLabels": {"team": "a"}})
     assert kube.secret("tiphys-s3") == keys
     helm.run("uninstall", "tiphys", "-n", "helm", "--keep-history", kubeconfig=api.settings.kubeconfig)
-    assert "deletionTimestamp" not in kube.find(CLAIM)["metadata"] and not kube.find(DEPLOYMENT)
+    assert "deletionTimestamp" not in kube.find_object(CLAIM)["metadata"] and not kube.find_object(DEPLOYMENT)

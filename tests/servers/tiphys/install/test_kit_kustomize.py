@@ -11,11 +11,11 @@ import yaml
 
 from tests.help.local.apiserver import needs_kubectl
 from tests.help.tiphys.overlays import MANIFESTS, named
-from tiphys.clients.cluster import Address, Cluster
-from tiphys.clients.objects import Kube
+from tiphys.clients.objects import ObjectClient
+from tiphys.clients.user import Address
 from tiphys.install import applyset, artifacts, kustomize, parts
 from tiphys.install.plan import make_plan
-from tiphys.local.api.client import Kube as LocalKube
+from tiphys.local.api.client import ObjectClient as LocalKube
 from tiphys.local.platform import manifests
 
 pytestmark = pytest.mark.variation
@@ -117,7 +117,7 @@ async def test_local_platform_removes_the_kill_switch_only_if_it_was_not_changed
 
 @pytest.mark.parametrize(("value", "after"), [("off", "off"), ("on", None)])
 def test_install_removes_the_kill_switch_only_if_it_was_not_changed(own_api, value, after):
-    kube = Kube(Cluster(Address(own_api.settings.kubeconfig, None, "tiphys")), "tiphys")
+    kube = ObjectClient(Address(own_api.settings.kubeconfig, None, "tiphys"))
     kube.apply(applyset.member(RELEASED_SETTINGS, "tiphys"), force=False)
     set_kill_switch(own_api, value)
     (change,) = make_plan(kube, [SETTINGS], force=True, report=lambda done, total: None).changes

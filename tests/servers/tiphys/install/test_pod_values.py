@@ -226,7 +226,7 @@ def test_artifact_secret_reaches_the_repository(
     install("-n team-a --kit --s3-bucket reports --s3-keys stdin", stdin="access\nsecret\n")
     assert install_with("tiphys-reports") == {"tiphys-reports"}
     assert [finding.blocks for finding in check_reports.artifact_secret(kube)] == [True]
-    kube.create(named("v1", "Secret", "tiphys-reports"))
+    kube.create_object(named("v1", "Secret", "tiphys-reports"))
     assert not list(check_reports.artifact_secret(kube))
     assert install_with("") == {"tiphys-s3"}
 
@@ -237,11 +237,11 @@ def test_installer_keeps_the_values_until_they_are_replaced(
     kube = connect(own_api, monkeypatch, "team-a")
 
     def selector() -> Object | None:
-        return (kube.find(named(ARGO, "EventBus", "default")) or {})["spec"]["jetstream"].get("nodeSelector")
+        return (kube.find_object(named(ARGO, "EventBus", "default")) or {})["spec"]["jetstream"].get("nodeSelector")
 
     install("-n team-a --values -", stdin=VALUES)
     assert "No change" in install("-n team-a") and selector()
-    for item in (*kube.list("secrets"), kube.get("configmaps", "tiphys-install")):
+    for item in (*kube.all("secrets"), kube.get("configmaps", "tiphys-install")):
         assert item["metadata"]["labels"]["team"] == "dba"
     install("-n team-a --values -", stdin="")
     assert not selector()

@@ -30,13 +30,13 @@ def kube(own_api, monkeypatch):
 def add_data(kube):
     assert versions(kube, ARGO, "WorkflowTemplate")
     for item in DATA:
-        kube.create(item)
+        kube.create_object(item)
 
 
 def assert_only_tiphys_is_removed(kube, *more):
     assert versions(kube, ARGO, "WorkflowTemplate", "CronWorkflow") == {}
     for item in (named("v1", "Namespace", kube.namespace), *DATA, *more):
-        live = kube.find(item)
+        live = kube.find_object(item)
         assert live and "deletionTimestamp" not in live["metadata"], item["kind"]
 
 
@@ -61,7 +61,7 @@ def test_helm_uninstall(kube, helm):
 
 @pytest.mark.usefixtures("small_pack")
 def test_tiphys_uninstall_from_a_namespace_that_it_created(kube):
-    created = kube.in_namespace("orders")
+    created = kube.within("orders")
     install("-n orders --kit --backup-volume 1Gi")
     add_data(created)
     tiphys("uninstall -n orders --yes")

@@ -37,7 +37,7 @@ def images_in(text):
 
 
 def installed_images(kube):
-    return images_in(json.dumps([item["spec"] for item in kube.all(kube.resource(ARGO, "WorkflowTemplate"))]))
+    return images_in(json.dumps([item["spec"] for item in kube.objects_of(kube.resource(ARGO, "WorkflowTemplate"))]))
 
 
 def kustomized(folder):

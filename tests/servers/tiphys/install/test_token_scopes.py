@@ -43,7 +43,7 @@ def sent_by_trigger(kube, runbook):
             self.send_response(200)
             self.end_headers()
 
-    kube.create(named(ARGO, "WorkflowTemplate", runbook, spec=built(runbook)["spec"]))
+    kube.create_object(named(ARGO, "WorkflowTemplate", runbook, spec=built(runbook)["spec"]))
     with serving(Webhook) as port:
         tiphys(f"trigger {runbook} -c shop -n {kube.namespace} --url http://127.0.0.1:{port}")
     return headers[0].removeprefix("Bearer ")
@@ -62,7 +62,7 @@ def test_scopes_can_be_turned_on_and_off_and_the_common_token_stays(api, monkeyp
 
     sources = [named(ARGO, "EventSource", "runbooks")]
     assert list(check_tokens.check(kube, sources)) == []
-    kube.delete(named("v1", "Secret", "tiphys-webhook-alerts"))
+    kube.delete_object(named("v1", "Secret", "tiphys-webhook-alerts"))
     (finding,) = check_tokens.check(kube, sources)
     assert "no Secret tiphys-webhook-alerts" in str(finding)
     assert "no Secret tiphys-webhook-alerts" in tiphys("token -n orders --scope alerts", code=1)
@@ -73,7 +73,7 @@ def test_scopes_can_be_turned_on_and_off_and_the_common_token_stays(api, monkeyp
 
 def test_all_scopes_on_a_shared_bus(api, monkeypatch):
     bus = connect(api, monkeypatch, "bus")
-    bus.create(named(ARGO, "EventBus", "default", spec={"jetstream": {"version": "2.10.10"}}))
+    bus.create_object(named(ARGO, "EventBus", "default", spec={"jetstream": {"version": "2.10.10"}}))
     install_scopes("-n blog --events-namespace bus", *SCOPES)
     assert printed("blog") == accepted(bus, "tiphys-blog-runbooks")
     assert "add --scope" in tiphys("token -n blog", code=1)

@@ -23,7 +23,7 @@ from tests.help.http_server import Quiet, serving
 from tests.help.local.apiserver import ApiServer
 from tests.help.local.gateway import create, in_kube, objects, workflows
 from tests.help.tiphys.runs_cli import call, node, put_run
-from tiphys.clients.cluster import Address, Cluster
+from tiphys.clients.user import Address, UserClient
 from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import Settings
 from tiphys.runs.resuming import resume, stop
@@ -144,7 +144,7 @@ def test_resume_updates_compressed_nodes_in_place() -> None:
         resume_patch({"metadata": {"name": "far"}, "status": {"offloadNodeStatusVersion": "fnv:1"}}, {})
 
 
-class Busy(Cluster):
+class Busy(UserClient):
     """A cluster client that simulates a concurrent update of the run after each of the first `times` reads."""
 
     def __init__(self, platform: Settings, times: int):

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from tiphys import target
 from tiphys.cli import cli
-from tiphys.clients.cluster import Address, Cluster
+from tiphys.clients.user import Address, UserClient
 from tiphys.errors import ToolError
 from tiphys.runs.webhook import post
 
@@ -118,6 +118,6 @@ def test_unusable_kubeconfig_gives_only_the_error(home, tmp_path, text):
 
 def test_credentials_in_urls_are_not_printed(run, tmp_path):
     assert run("trigger", "--url", SERVER) == "Using context prod, namespace orders, webhook 127.0.0.1:6443\n"
-    assert Cluster(Address(tmp_path / "config", None, None)).host == "https://127.0.0.1:6443"
+    assert UserClient(Address(tmp_path / "config", None, None)).host == "https://127.0.0.1:6443"
     with pytest.raises(ToolError, match=r"^the webhook URL must not contain a user name or password; [^@]*$"):
         post(SERVER, "backup", {}, token="t", key="k")

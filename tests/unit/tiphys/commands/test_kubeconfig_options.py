@@ -7,10 +7,10 @@ import click
 import pytest
 from click.testing import CliRunner
 
+from steps.clients.kube.errors import NotFound
 from tiphys import kubeconfig_options
 from tiphys.cli import GROUPS, cli
-from tiphys.clients.cluster import Cluster
-from tiphys.errors import NotFound
+from tiphys.clients.user import UserClient
 from tiphys.kubeconfig_options import with_options
 
 RUN = {
@@ -42,7 +42,7 @@ def hosts(tmp_path, monkeypatch):
             raise NotFound("absent")
         return RUN if path.endswith("/backup-1") else {"items": []}
 
-    monkeypatch.setattr(Cluster, "call", call)
+    monkeypatch.setattr(UserClient, "_call", call)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("KUBECONFIG", "default")
     return seen

@@ -4,8 +4,9 @@ from functools import cache
 
 import pytest
 
+from steps.clients.kube.errors import Forbidden
 from tiphys.doctor import check_quota
-from tiphys.errors import Forbidden, ToolError
+from tiphys.errors import ToolError
 from tiphys.install import pack
 
 

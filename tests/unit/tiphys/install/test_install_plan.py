@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from steps.clients.s3.settings import SECRET
+from steps.core.errors import BadParameters
 from tiphys.doctor import check_controllers, findings
 from tiphys.errors import ToolError
 from tiphys.install import applyset, credentials, diff, order, pack, plan, upstream
@@ -120,7 +121,7 @@ def test_s3_settings_become_a_secret_and_an_artifact_repository() -> None:
         "useSDKCreds: true"
         in credentials.s3_objects(credentials.S3("reports"), own_repository=False)[1]["data"]["default"]
     )
-    with pytest.raises(ToolError):
+    with pytest.raises(BadParameters):
         credentials.S3("reports", "minio:9000").settings()
 
 

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from rich.console import Console
 
+from steps.clients.kube.errors import NotFound, Unreachable
 from tests.help.tiphys.run_nodes import STEPS, run
-from tiphys.errors import NotFound, Unreachable
 from tiphys.runs import following, step_messages
 from tiphys.runs.following import tree
 from tiphys.runs.log_lines import newest
@@ -57,7 +57,7 @@ class Fake:
         assert self.pod is not None
         return self.pod
 
-    def list(self, resource, labels=""):
+    def all(self, resource, labels=""):
         return []
 
 

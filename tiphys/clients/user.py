@@ -1,36 +1,31 @@
-"""A client for one namespace of the cluster in the kubeconfig.
-
-It uses the official Kubernetes client for TLS and connection pooling. It avoids the client's generated models,
-which drop unknown fields.
-"""
+"""The steps' Kubernetes client, with the kubeconfig of the command line and advice for a person in its errors."""
 
 from __future__ import annotations
 
-import json
+import copy
 import os
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from steps.clients.kube import port_forward
 from steps.clients.kube.api import Object
-from steps.clients.kube.bodies import decode_secret, parse_status, without_empty
+from steps.clients.kube.bodies import parse_status
 from steps.clients.kube.config_maps import BinaryKeys, config_map_data
-from steps.clients.kube.connection import READ_SECONDS, NoAnswer, read_body
+from steps.clients.kube.connection import READ_SECONDS, NoAnswer
+from steps.clients.kube.errors import ApiError, Conflict, Forbidden, NotFound, Unreachable
 from steps.clients.kube.kubeconfig import Kubeconfig, kubeconfig_files
 from steps.clients.kube.metadata import Meta
-from steps.cluster.model.client import RESOURCES, Kube
+from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.cluster.model.people import SUBMITTED_BY
 from steps.core.documents import lookup
-from tiphys.errors import Busy, Conflict, Denied, Forbidden, NotFound, ToolError, Unreachable
+from tiphys.errors import Busy, Denied, ToolError
 from tiphys.local.process.settings import NAMESPACE, Settings
 from tiphys.suggest import nearest
 
-ARGO = "/apis/argoproj.io/v1alpha1"
-MYSQL = "/apis/mysql.oracle.com/v2"
 _DEFAULT_KUBECONFIG = "~/.kube/config"
 _RESOURCE_PATH = re.compile(
     r"/(api|apis/(?P<group>[^/]+))/[^/]+(/namespaces/(?P<namespace>[^/]+))?"
@@ -105,19 +100,13 @@ def safe(name: str, noun: str = "run or template") -> str:
     return name
 
 
-def path_to(resource: str, namespace: str, name: str = "") -> str:
-    """Return the URL path of a namespaced object, or of its collection if `name` is empty."""
-    root = MYSQL if resource == "innodbclusters" else RESOURCES.get(resource, ARGO)
-    return f"{root}/namespaces/{namespace}/{resource}" + (f"/{name}" if name else "")
-
-
 def is_internal(template: Object) -> bool:
     """Return whether a template is used only by the Tiphys schedules."""
     return Meta(template).labels.get(INTERNAL_LABEL) == "true"
 
 
-class Cluster:
-    """A client for one namespace. Its methods raise :class:`ToolError` or a subclass."""
+class UserClient(Kube):
+    """A client that acts for the user of the command line."""
 
     def __init__(self, where: Address):
         """Load the kubeconfig without contacting the cluster."""
@@ -132,21 +121,20 @@ class Cluster:
         if not any(each.exists() for each in kubeconfig_files(path)):
             raise ToolError(f"there is no kubeconfig{f' {file}' if file else ''}; {hint}")
         try:
-            self._connection = Kubeconfig(path, where.context).connect()
-            _, self.namespace = where.context_and_namespace()
+            connection = Kubeconfig(path, where.context).connect()
+            _, namespace = where.context_and_namespace()
         except (OSError, ValueError) as error:
             raise ToolError(f"the kubeconfig {path} cannot be read: {str(error).rstrip('.')}; {hint}") from error
         except (YAMLError, TypeError, AttributeError, KeyError) as error:
             # These errors occur if the file has another structure.
             raise ToolError(f"{path} is not a valid kubeconfig; {hint}") from error
+        super().__init__(connection, namespace)
 
-    @property
-    def host(self) -> str:
-        return self._connection.host
-
-    def step_client(self) -> Kube:
-        """Return a client with the same connection, for code that is shared with the steps. It raises `StepError`."""
-        return Kube(self._connection, self.namespace)
+    def within(self, namespace: str) -> Self:
+        """Return a client for another namespace that shares this connection. "" means this namespace."""
+        other = copy.copy(self)
+        other.namespace = namespace or self.namespace
+        return other
 
     def workflow(self, name: str) -> Object:
         """Return a Workflow. If it does not exist, the NotFound error lists the newest runs."""
@@ -154,7 +142,7 @@ class Cluster:
             return self.get("workflows", safe(name, "run"))
         except NotFound as error:
             try:
-                runs = self.list("workflows")
+                runs = self.all("workflows")
             except Forbidden:
                 raise NotFound(
                     f"no run {name} in namespace {self.namespace}, and you do not have permission to list runs"
@@ -168,7 +156,7 @@ class Cluster:
         try:
             return self.get("workflowtemplates", safe(name, "template"))
         except NotFound as error:
-            templates = [template for template in self.list("workflowtemplates") if not is_internal(template)]
+            templates = [template for template in self.all("workflowtemplates") if not is_internal(template)]
             names = sorted(template["metadata"]["name"] for template in templates)
             if not names:
                 raise NotFound(
@@ -197,25 +185,11 @@ class Cluster:
         if signature := self.signature(SUBMITTED_BY):
             annotations = Meta(workflow).annotations | signature
             workflow = workflow | {"metadata": workflow["metadata"] | {"annotations": annotations}}
-        return self.call("POST", self.argo("workflows"), workflow, query={"dryRun": "All"} if dry_run else None)
+        return self.create("workflows", workflow, dry_run=dry_run)
 
     def patch_workflow(self, name: str, patch: Object) -> Object:
         """Apply a JSON merge patch to a Workflow."""
-        path = f"{self.argo('workflows')}/{safe(name, 'run')}"
-        return self.call("PATCH", path, patch, content_type="application/merge-patch+json")
-
-    def get(self, resource: str, name: str) -> Object:
-        return self.call("GET", path_to(resource, self.namespace, name))
-
-    def list(self, resource: str, labels: str = "") -> list[Object]:
-        """List the objects of a resource, optionally filtered by a label selector."""
-        path = path_to(resource, self.namespace)
-        items: list[Object] = self.call("GET", path, query=without_empty(labelSelector=labels))["items"]
-        return items
-
-    def secret(self, name: str) -> dict[str, str]:
-        """Return a Secret's decoded values."""
-        return decode_secret(self.get("secrets", name))
+        return self.patch("workflows", safe(name, "run"), patch)
 
     def config_map(self, name: str) -> dict[str, str]:
         try:
@@ -228,8 +202,10 @@ class Cluster:
         query = {"container": "main", **({"follow": "true"} if follow else {})}
         if tail is not None:
             query["tailLines"] = str(tail)
-        path = path_to("pods", self.namespace, f"{pod}/log")
-        response = self._request("GET", path, query=query, seconds=None if follow else READ_SECONDS)
+        path = self.path("pods", pod, "log")
+        response = self._open(
+            "GET", path, f"read the log of pod {pod}", query=query, seconds=None if follow else READ_SECONDS
+        )
         rest = b""
         try:
             for chunk in response.stream(16 * 1024, decode_content=True):
@@ -244,7 +220,7 @@ class Cluster:
         """Return a WebSocket to a port of a pod. See `steps.clients.kube.port_forward`."""
         from websocket import WebSocketBadStatusException, WebSocketException
 
-        path = path_to("pods", self.namespace, f"{safe(pod, 'pod')}/portforward")
+        path = self.path("pods", safe(pod, "pod"), "portforward")
         try:
             return self._connection.open_websocket(f"{self.host}{path}?ports={port}", port_forward.PROTOCOL)
         except WebSocketBadStatusException as error:
@@ -253,13 +229,9 @@ class Cluster:
                     f"not allowed (403) to forward a port to pod {pod}; ask for the verbs get and create on "
                     f"pods/portforward in namespace {self.namespace}, or use another kubeconfig"
                 ) from error
-            raise _error_from_response(error.status_code, error.resp_body or b"", f"GET {path}") from error
+            raise _error_for_user(error.status_code, error.resp_body or b"", "GET", path) from error
         except (WebSocketException, OSError) as error:
             raise Unreachable(f"cannot forward a port to pod {pod} through {self.host}: {error}") from error
-
-    def argo(self, resource: str) -> str:
-        """Return the URL path of an Argo resource in this namespace."""
-        return path_to(resource, self.namespace)
 
     def call(
         self,
@@ -270,36 +242,28 @@ class Cluster:
         query: Mapping[str, str] | None = None,
         content_type: str = "application/json",
     ) -> Object:
-        """Send one request and return the parsed JSON response."""
-        response = self._request(method, path, body=body, query=query, content_type=content_type)
-        try:
-            document: Object = json.loads(read_body(response))
-        except NoAnswer as error:
-            raise Unreachable(
+        """Send a request for any path, and return the parsed JSON response."""
+        return self._call(method, path, f"{method} {path}", body=body, query=query, content_type=content_type)
+
+    def _no_answer(self, error: NoAnswer, action: str, *, is_partial: bool) -> Unreachable:
+        if is_partial:
+            return Unreachable(
                 f"the API server at {self.host} closed the connection during its response: {error}; try again"
-            ) from error
-        return document
-
-    def _request(self, method: str, path: str, **request: Any) -> Any:
-        """Return a successful response with its body unread. `request` has the options of `Connection.request`."""
-        try:
-            raw = self._connection.request(method, path, **request)
-        except NoAnswer as error:
-            is_default = self.where.platform is not None or self.where.kubeconfig is None
-            hint = (
-                "start the platform with `tiphys up`" if is_default else f"check the kubeconfig {self.where.kubeconfig}"
             )
-            if self.where.by_environment and not is_default:
-                hint = f"the kubeconfig is {self.where.kubeconfig} ({FROM_ENVIRONMENT})"
-            raise Unreachable(f"the API server at {self.host} does not respond ({error}); {hint}") from error
-        if 200 <= raw.status <= 299:
-            return raw
-        raise _error_from_response(raw.status, raw.read(), f"{method} {path}")
+        if self.where.platform is not None or self.where.kubeconfig is None:
+            hint = "start the platform with `tiphys up`"
+        elif self.where.by_environment:
+            hint = f"the kubeconfig is {self.where.kubeconfig} ({FROM_ENVIRONMENT})"
+        else:
+            hint = f"check the kubeconfig {self.where.kubeconfig}"
+        return Unreachable(f"the API server at {self.host} does not respond ({error}); {hint}")
+
+    def _rejection(self, status: int, body: bytes, method: str, path: str, action: str) -> ApiError:
+        return _error_for_user(status, body, method, path)
 
 
-def _needed_right(action: str) -> str:
-    """Describe a request, given as "METHOD PATH", in the terms of an RBAC rule."""
-    method, _, path = action.partition(" ")
+def _needed_right(method: str, path: str) -> str:
+    """Describe a request in the terms of an RBAC rule."""
     if not (request := _RESOURCE_PATH.fullmatch(path)):
         return f"`{method.lower()}` on {path}"
     verbs = {"GET": "get" if request["name"] else "list", "POST": "create", "PUT": "update"}
@@ -310,21 +274,23 @@ def _needed_right(action: str) -> str:
     return f"`{verbs.get(method, method.lower())}` on {resource}{name} {scope}"
 
 
-def _error_from_response(status: int, body: bytes, action: str) -> ToolError:
+def _error_for_user(status: int, body: bytes, method: str, path: str) -> ApiError:
+    action = f"{method} {path}"
     status_object = parse_status(body)
     message = str(status_object.get("message") or "")
     if status == 404:
         return NotFound(message or f"not found: {action}")
     if status == 409:
-        causes = (status_object.get("details") or {}).get("causes") or []
-        return Conflict(f"{message or action}; choose another name, or inspect the existing object", causes)
+        conflict = Conflict(f"{message or action}; choose another name, or inspect the existing object")
+        conflict.causes = lookup(status_object, "details", "causes") or []
+        return conflict
     if status == 401:
-        return ToolError(f"the API server refused the credentials in the kubeconfig (401): {message}; renew them")
+        return ApiError(f"the API server refused the credentials in the kubeconfig (401): {message}; renew them")
     if status == 403:
-        advice = f"ask for the permission (the request needs {_needed_right(action)}), or use another kubeconfig"
+        advice = f"ask for the permission (the request needs {_needed_right(method, path)}), or use another kubeconfig"
         return Forbidden(f"not allowed (403): {message}; {advice}")
     if status >= 500 or status == 429:
         return Busy(f"the API server returned {status} for {action}: {message}; try again")
     if denial := _DENIAL.search(message):
         return Denied(denial[1])
-    return ToolError(f"refused ({status}): {message}")
+    return ApiError(f"refused ({status}): {message}")
