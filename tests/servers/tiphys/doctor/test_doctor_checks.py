@@ -23,7 +23,6 @@ from tiphys.doctor.findings import Finding
 from tiphys.install import pack, ready, upstream
 from tiphys.install.credentials import S3
 from tiphys.local.process.settings import Settings
-from tiphys.runs import undelivered
 
 
 @pytest.fixture
@@ -263,7 +262,7 @@ def test_undelivered_event_is_a_warning(kube: ObjectClient, monkeypatch: pytest.
         "accepted events that did not start a run: 1, the latest at 2"
     )
     assert found.fix == ("to list them: tiphys undelivered -n tiphys",)
-    monkeypatch.setattr(undelivered, "ARGO", "/apis/argoproj.io/v0")  # Simulate a cluster without Argo's CRDs.
+    monkeypatch.setitem(kube.resources, "workflows", "/apis/argoproj.io/v0")  # Simulate a cluster without Argo's CRDs.
     assert list(check_events.check(kube)) == []
 
 

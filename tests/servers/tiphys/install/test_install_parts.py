@@ -182,15 +182,15 @@ def test_upgrade_keeps_names_namespace_and_kill_switch(team):
     apply.execute(old, first_plan, {"overlays": "single-node", "version": "0.1.0"}, force=False, report=lambda *_: None)
     settings = old.path_of(named("v1", "ConfigMap", "tiphys-settings"))
     old.call("PATCH", settings, {"data": {"drills": "off"}}, content_type=MERGE)
-    token = old.cluster.secret("tiphys-webhook")
+    token = old.secret("tiphys-webhook")
     install("-n orders --kit")
 
     output = install("-n dba --force-conflicts")
     assert " 0 created" in output and " 0 removed" in output
     assert set(node_bindings(old)) == set(PLAIN)
-    assert old.cluster.config_map("tiphys-settings")["drills"] == "off"
-    assert old.cluster.secret("tiphys-webhook") == token
-    assert "artifactRepositoryRef" not in old.cluster.template("failover-drill")["spec"]
+    assert old.config_map("tiphys-settings")["drills"] == "off"
+    assert old.secret("tiphys-webhook") == token
+    assert "artifactRepositoryRef" not in old.template("failover-drill")["spec"]
     with as_namespace_admin("dba"):
         assert "lack" in findings("-n dba --node-permissions --no-events --skip-image")["rights"]["text"]
 
@@ -258,7 +258,7 @@ def test_teams_on_a_shared_bus_are_installed_and_removed_separately(team):
     only_payments = state()
     output = install("-n orders --events-namespace bus")
     assert "kubectl -n bus port-forward service/tiphys-orders-runbooks-eventsource-svc" in output
-    assert shared.cluster.secret("tiphys-orders-webhook") != shared.cluster.secret("tiphys-payments-webhook")
+    assert shared.secret("tiphys-orders-webhook") != shared.secret("tiphys-payments-webhook")
     assert versions(team, ARGO, "EventBus", "EventSource", "Sensor") == {}
     assert "No change" in install("-n orders")
     waiting = tiphys("install -n orders --skip-checks --timeout 0", code=1)
