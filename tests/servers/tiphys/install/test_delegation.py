@@ -360,7 +360,7 @@ def assert_roles_never_lacked_the_policy(admin):
     query = f"?watch=true&timeoutSeconds=2&labelSelector={PART}&resourceVersion={since}"
     kinds = {"Role": RBAC, "ValidatingAdmissionPolicy": ADMISSION, "ValidatingAdmissionPolicyBinding": ADMISSION}
     paths = [admin.resource(version, kind).path(admin.namespace) for kind, version in kinds.items()]
-    watches = [admin._request("GET", path + query) for path in paths]
+    watches = [admin._open("GET", path + query, "watch") for path in paths]
     events = [json.loads(line) for watch in watches for line in watch.read().splitlines()]
     counts = dict.fromkeys(kinds, 0)
     for event in sorted(events, key=lambda each: int(each["object"]["metadata"]["resourceVersion"])):
