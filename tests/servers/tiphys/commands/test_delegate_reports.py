@@ -64,7 +64,7 @@ def bucket(environment):
 def team(own_api, monkeypatch, environment, tmp_path):
     monkeypatch.chdir(tmp_path)
     kube = connect(own_api, monkeypatch, "orders")
-    kube.create(s3_secret("tiphys-s3", environment))
+    kube.create_object(s3_secret("tiphys-s3", environment))
     return kube
 
 
@@ -95,16 +95,18 @@ def add_run_with_report(team, bucket, prefix=""):
     artifacts = [{"name": file, "s3": {"key": f"{prefix}{FOLDER}/{file}"}} for file in FILES[:2]]
     run = finished_run("check-cluster", {}) | named("argoproj.io/v1alpha1", "Workflow", "done")
     run["status"]["nodes"] = {"a": {"id": "a", "name": "a", "outputs": {"artifacts": artifacts}}}
-    team.create(run)
+    team.create_object(run)
 
 
 @pytest.mark.parametrize("secret", ["tiphys-s3", "tiphys-reports"])
 def test_advised_endpoint_replaces_an_unreachable_one(team, bucket, environment, tmp_path, secret):
     add_run_with_report(team, bucket)
-    team.delete(named("v1", "Secret", "tiphys-s3"))
+    team.delete_object(named("v1", "Secret", "tiphys-s3"))
     with socket.socket() as unserved:
         unserved.bind(("127.0.0.1", 0))
-        team.create(s3_secret(secret, environment | {"S3_ENDPOINT": f"http://127.0.0.1:{unserved.getsockname()[1]}"}))
+        team.create_object(
+            s3_secret(secret, environment | {"S3_ENDPOINT": f"http://127.0.0.1:{unserved.getsockname()[1]}"})
+        )
         assert "add --endpoint" in tiphys("report done -n orders", code=1)
         tiphys(f"report done -n orders --endpoint {environment['S3_ENDPOINT']}")
     assert (tmp_path / "out/done/report.html").read_text() == "report.html"
@@ -113,13 +115,13 @@ def test_advised_endpoint_replaces_an_unreachable_one(team, bucket, environment,
 @pytest.mark.parametrize("prefix", ["", "orders/"])
 def test_developer_reads_a_report(own_api, team, bucket, environment, tmp_path, prefix):
     apply_policy(bucket, prefix)
-    team.create(named("v1", "ConfigMap", "tiphys-settings", data={"s3-prefix": prefix}))
+    team.create_object(named("v1", "ConfigMap", "tiphys-settings", data={"s3-prefix": prefix}))
     add_run_with_report(team, bucket, prefix)
     objects = pack.load(pack.InstallOptions(delegation=True), "orders").objects
 
     with acting_as(own_api, "dev", [*objects, BINDING], "orders"):
         assert "the Secret tiphys-reports instead" in tiphys("report done -n orders", code=1)
-        team.create(s3_secret("tiphys-reports", environment | LIMITED))
+        team.create_object(s3_secret("tiphys-reports", environment | LIMITED))
         tiphys("report done -n orders")
         assert [(tmp_path / "out/done" / file).read_text() for file in FILES] == list(FILES)
 
@@ -155,7 +157,7 @@ def test_policy_protects_everything_but_artifacts(bucket, environment, may_write
 
 def test_doctor_warns_about_a_key_that_reaches_backups(team, bucket, environment):
     assert not list(check_reports.check(team))
-    team.create(s3_secret("tiphys-reports", environment | LIMITED))
+    team.create_object(s3_secret("tiphys-reports", environment | LIMITED))
     bucket.put("backups/a/tiphys.json", b"{}")
     [unusable] = check_reports.check(team)
     assert unusable.level == "warning" and "could not be checked" in unusable.text
@@ -163,8 +165,8 @@ def test_doctor_warns_about_a_key_that_reaches_backups(team, bucket, environment
     apply_policy(bucket)
     assert [finding.level for finding in check_reports.check(team)] == ["ok"]
 
-    team.delete(named("v1", "Secret", "tiphys-reports"))
-    team.create(s3_secret("tiphys-reports", environment))
+    team.delete_object(named("v1", "Secret", "tiphys-reports"))
+    team.create_object(s3_secret("tiphys-reports", environment))
     [wide] = check_reports.check(team)
     assert wide.level == "warning" and "read backups, delete backups, read binlogs" in wide.text
     assert "read temporary dumps" in wide.text

@@ -15,7 +15,7 @@ from tiphys.clients.objects import ObjectClient
 from tiphys.clients.user import Address
 from tiphys.install import applyset, artifacts, kustomize, parts
 from tiphys.install.plan import make_plan
-from tiphys.local.api.client import ObjectClient as LocalKube
+from tiphys.local.api.client import Kube
 from tiphys.local.platform import manifests
 
 pytestmark = pytest.mark.variation
@@ -108,7 +108,7 @@ def kill_switch(api):
 
 @pytest.mark.parametrize(("value", "after"), [("off", "off"), ("on", None)])
 async def test_local_platform_removes_the_kill_switch_only_if_it_was_not_changed(own_api, value, after):
-    async with LocalKube.from_home(own_api.home) as kube:
+    async with Kube.from_home(own_api.home) as kube:
         await manifests.apply(kube, [RELEASED_SETTINGS])
         set_kill_switch(own_api, value)
         await manifests.apply(kube, [SETTINGS])
