@@ -255,7 +255,7 @@ def test_broken_channel_names_the_error_and_other_schemas_need_a_new_start(sides
     with pytest.raises(Refused, match="other schemas") as refused:
         migrate(exclude="new")
     follow(*refused.value.advice)
-    assert schemas(sides.target) == ["shop"] and compare()
+    assert schemas(sides.target) == ["shop"] and compare(accept="staying-schemas")
 
 
 @pytest.mark.variation
