@@ -1,4 +1,4 @@
-"""What the author of a runbook writes, and the cluster's state that those methods can read."""
+"""The methods that a runbook writes or overrides, and the cluster's state that they can read."""
 
 from __future__ import annotations
 

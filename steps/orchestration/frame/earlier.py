@@ -1,4 +1,4 @@
-"""What the earlier attempts of a run have done, if Argo has started its step again."""
+"""The earlier attempts of a run whose step Argo has started again."""
 
 from __future__ import annotations
 
