@@ -15,7 +15,7 @@ RUN = MAKE='$(MAKE)' python -m tests.help.suite.runner
 SOAK = pytest -m soak --hypothesis-profile soak $(ARGS)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo cluster programs tools soak-programs mysql test test-all test-image-python test-older unit servers scenarios
+.PHONY: help setup demo cluster programs tools soak-programs mysql test test-all test-older unit servers scenarios
 .PHONY: soak soak-servers soak-scenarios e2e e2e-parts lint format render docs bench ci clean
 
 help: ## Show this list
@@ -24,7 +24,7 @@ help: ## Show this list
 setup: $(VENV)/.ready ## Create .venv from the locked dependencies
 
 $(VENV)/.ready: requirements.lock requirements-uv.lock pyproject.toml
-	@$(PYTHON) -c 'import sys; v = sys.version_info; sys.exit(v < (3, 11) and "Python 3.11 or newer is needed, this is %d.%d: call make with PYTHON=/path/to/python3.11" % v[:2])'
+	@$(PYTHON) -c 'import sys; v = sys.version_info; sys.exit(v < (3, 15) and "Python 3.15 or newer is needed, this is %d.%d: call make with PYTHON=/path/to/python3.15" % v[:2])'
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV) || { rm -rf $(VENV); echo "python3 -m venv does not work here: on Debian, apt-get install python3-venv" >&2; exit 1; }
 	@echo "Installing the locked dependencies into $(VENV)"
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements-uv.lock
@@ -53,15 +53,8 @@ mysql: setup
 test: setup ## The quick tier of the tests (TESTS=PATH runs all tiers of a folder or file, MYSQL=8.4 selects that server)
 	@$(RUN) $(if $(TESTS),$(addprefix --path ,$(TESTS)),--tier quick --minutes 9) -- $(ARGS)
 
-test-all: setup $(if $(TESTS),,test-image-python) ## make test-image-python, all tiers, and then make test-older
+test-all: setup ## All tiers, and then make test-older
 	@$(RUN) --older also $(if $(TESTS),$(addprefix --path ,$(TESTS)),--minutes 90) -- $(ARGS)
-
-IMAGE_TESTS := tests/unit/steps/clients tests/servers/steps/clients tests/servers/tiphys/clients/test_api_connection.py
-IMAGE_TESTS += $(wildcard tests/*/steps/orchestration/test_notify_*.py)
-
-test-image-python: setup ## The tests of TLS, clients and notifications, on the Python version of the step image
-	@python=$$(python -c 'from tests.help.programs.conda_programs import image_python; print(image_python())') && \
-		$(MAKE) --no-print-directory test VENV=build/image-venv PYTHON="$$python" TESTS='$(IMAGE_TESTS)'
 
 test-older: setup ## The tests of all tiers that are marked both_versions, on MySQL 8.4
 	@$(RUN) --older only $(addprefix --path ,$(TESTS)) -- $(ARGS)

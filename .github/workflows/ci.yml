@@ -20,7 +20,7 @@ jobs:
     # Debian, because the tests take MySQL from Debian's packages. --init reaps the servers that drills kill.
     # A network partition needs pidfd_getfd, which Docker allows only with SYS_PTRACE.
     container:
-      image: python:3.11-bookworm
+      image: python:3.15-bookworm
       options: --init --cap-add SYS_PTRACE
     steps:
       - uses: actions/checkout@v5

@@ -23,6 +23,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - name: Unload the AppArmor profile of the runner's MySQL, which would also confine the servers in kind
         run: |
           if sudo grep -q mysqld /sys/kernel/security/apparmor/profiles; then

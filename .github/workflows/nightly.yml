@@ -21,7 +21,7 @@ jobs:
     timeout-minutes: 300
     # The same container as in ci.yml.
     container:
-      image: python:3.11-bookworm
+      image: python:3.15-bookworm
       options: --init --cap-add SYS_PTRACE
     steps:
       - uses: actions/checkout@v5

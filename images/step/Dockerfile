@@ -2,7 +2,7 @@
 # user, and write only to /tmp.
 # Build from the repository root:  docker build --platform linux/amd64 -f images/step/Dockerfile -t registry.invalid/tiphys/step:0.10.0 .
 # Export a CycloneDX SBOM:         docker build -f images/step/Dockerfile --target sbom -o . .
-ARG BASE=docker.io/library/python:3.13-slim
+ARG BASE=docker.io/library/python:3.15-slim
 
 FROM ${BASE} AS build
 ENV PYTHONDONTWRITEBYTECODE=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PIP_ROOT_USER_ACTION=ignore

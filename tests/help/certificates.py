@@ -1,4 +1,4 @@
-"""A private CA like those of many companies: it lacks the extensions that Python 3.13 requires by default."""
+"""A private CA like those of many companies: it lacks the extensions that Python requires by default."""
 
 import ssl
 from datetime import UTC, datetime, timedelta

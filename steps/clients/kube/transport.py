@@ -38,7 +38,7 @@ def official_client(settings: Any, proxy: Proxy | None, connections: int) -> Any
 def _check_certificates_as_kubectl_does(api: Any) -> None:
     """Verify the API server's certificate no more strictly than kubectl does.
 
-    On Python 3.13 and later, urllib3 rejects certificates that lack extensions required by RFC 5280 (key usage,
+    By default, urllib3 rejects certificates that lack extensions required by RFC 5280 (key usage,
     authority key identifier). Some clusters have such CAs, and all of Kubernetes' own clients accept them.
     """
     from urllib3.connection import HTTPSConnection

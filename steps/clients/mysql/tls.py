@@ -46,9 +46,7 @@ class Peer:
         verified: Any = sock.getpeercert() or {}
         names = [value for kind, value in verified.get("subjectAltName", ()) if kind == "DNS"]
         common_names = [value for part in verified.get("subject", ()) for key, value in part if key == "commonName"]
-        # Python 3.13 is the first to have a public method for the chain.
-        sent = sock._sslobj.get_unverified_chain() or []  # type: ignore[attr-defined]
-        issuers = [ssl.PEM_cert_to_DER_cert(each.public_bytes()) for each in sent[1:]]
+        issuers = sock.get_unverified_chain()[1:]
         own = sock.getpeercert(binary_form=True) or b""
         return cls(address, is_router, (own, *issuers), tuple(names or common_names))
 

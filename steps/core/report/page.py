@@ -65,5 +65,4 @@ def _commands_as_code(text: str) -> str:
     """Escape a message, and set the commands that it has in backticks as code."""
     from markupsafe import Markup, escape
 
-    escaped = str(escape(text))  # With a Markup as its input, re.sub would also escape the tags on Python 3.11.
-    return Markup(re.sub(r"`((?:tiphys|kubectl) [^`]*)`", r"<code>\1</code>", escaped))
+    return Markup(re.sub(r"`((?:tiphys|kubectl) [^`]*)`", r"<code>\1</code>", escape(text)))

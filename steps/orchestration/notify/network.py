@@ -66,7 +66,7 @@ def _openssl_ca_file(path: str) -> Iterator[None]:
 
 @contextmanager
 def _without_strict_checks(module: ModuleType, factory: str) -> Iterator[None]:
-    """Make a module's TLS contexts accept a CA that violates RFC 5280, as browsers and Python before 3.13 do."""
+    """Make a module's TLS contexts accept a CA that violates RFC 5280, as browsers do."""
     original = getattr(module, factory)
 
     def create(*arguments: Any, **named: Any) -> ssl.SSLContext:

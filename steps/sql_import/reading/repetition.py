@@ -2,14 +2,8 @@
 
 
 def zero_or_more(*alternatives: bytes) -> bytes:
-    return _group(alternatives) + b"*+"
+    return b"(?:%b)*+" % b"|".join(alternatives)
 
 
 def one_or_more(*alternatives: bytes) -> bytes:
-    return _group(alternatives) + b"++"
-
-
-def _group(alternatives: tuple[bytes, ...]) -> bytes:
-    # If an iteration of a possessive repetition fails, Python 3.11.2 keeps the text that it has already consumed.
-    # A last alternative that never matches returns to the start of that iteration.
-    return rb"(?:%b|(?!))" % b"|".join(alternatives)
+    return b"(?:%b)++" % b"|".join(alternatives)

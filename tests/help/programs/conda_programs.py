@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import fcntl
-import re
 import shutil
 import subprocess
 import sys
@@ -11,7 +10,6 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
-from tests.help import PROJECT
 from tiphys.local.mysql.installation import MySQL, distribution
 from tiphys.local.process.settings import cache_folder
 
@@ -68,12 +66,6 @@ def mysql_server(version: str) -> MySQL:
     """Return another version of MySQL, after installing it unless it is in the cache."""
     prefix = _environment(cache_folder() / "mysql-sources" / version, f"mysql-server=={version}")
     return replace(distribution(prefix, "sources"), version=version)
-
-
-def image_python() -> Path:
-    """Return a Python of the step image's version, after installing it unless it is in the cache."""
-    [version] = re.findall(r"^ARG BASE=.*python:([\d.]+)", (PROJECT / "images/step/Dockerfile").read_text(), re.M)
-    return _environment(cache_folder() / "python" / version, f"python={version}") / "bin" / "python"
 
 
 def _environment(folder: Path, package: str) -> Path:

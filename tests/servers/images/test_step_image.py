@@ -79,6 +79,11 @@ def test_image_keeps_the_aws_services_that_steps_use() -> None:
     assert "s3" in used and used <= kept
 
 
+def test_image_has_the_python_version_that_the_tests_use() -> None:
+    [version] = re.findall(r"^ARG BASE=.*python:([\d.]+)", DOCKERFILE, re.MULTILINE)
+    assert version == (PROJECT / ".python-version").read_text().strip()
+
+
 def test_image_label_and_templates_have_the_project_version() -> None:
     version = tomllib.loads((PROJECT / "pyproject.toml").read_text())["project"]["version"]
     assert f'org.opencontainers.image.version="{version}"' in DOCKERFILE and f"-t {IMAGE} " in DOCKERFILE

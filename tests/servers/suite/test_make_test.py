@@ -134,7 +134,7 @@ def test_skips_of_all_suites_are_limited_except_for_a_missing_mysql_feature(proj
         ("test", "a", 3),
         ("test TESTS=tests/servers/test_undo.py", "a b s", 3),
         ("ci --assume-old lint --assume-old docs", "a s a8.4 s8.4", 6),
-        ("test-all --assume-old test-image-python", "a b s a8.4 b8.4 s8.4", 8),
+        ("test-all", "a b s a8.4 b8.4 s8.4", 8),
         ("test-older", "a8.4 b8.4 s8.4", 3),
     ],
 )

@@ -47,7 +47,7 @@ class Access:
         if self.authority is None:
             return None
         context = ssl.create_default_context(cafile=str(self.authority))
-        # Disable strict verification (the default since Python 3.13), which rejects CAs without a key usage extension.
+        # Disable strict verification, which rejects CAs without a key usage extension.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         return context
 

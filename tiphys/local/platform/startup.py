@@ -237,7 +237,6 @@ async def bring_up(settings: Settings, show: Show) -> Applied | None:
                 applied = group.create_task(prepare_api(settings, kube, show))
                 group.create_task(wait_for_parts(settings, kube, show))
         except ExceptionGroup as errors:
-            # Avoid `except*`, because Python 3.11.2 (Debian 12) wraps exceptions raised inside it in another group.
             expected, others = errors.split((UpError, ManifestError))
             if expected:
                 raise UpError("; ".join(map(str, expected.exceptions))) from errors

@@ -24,8 +24,7 @@ class Side(asyncio.BufferedProtocol):
 
     A buffered protocol lets large transfers reuse one buffer instead of allocating an object for each read.
 
-    Up to one buffer of data is stored if it arrives before the peer is connected. Calling `pause_reading` in
-    `connection_made` would not prevent early data, because Python 3.11.2 (Debian 12) starts reading anyway.
+    Up to one buffer of data is stored if it arrives before the peer is connected.
     """
 
     def __init__(self) -> None:
