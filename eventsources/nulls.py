@@ -30,5 +30,5 @@ def nullable_parameters(event_filter: object, field: str) -> list[str] | None:
     try:
         parameters = list(json.loads(str(expression).rpartition("# in ")[2].removesuffix(")")))
         return parameters if event_filter == null_filter(field, parameters) else None
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return None

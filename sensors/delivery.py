@@ -44,7 +44,7 @@ def with_rejections(sensor: dict[str, Any], dependencies: Sequence[dict[str, Any
 
     The trigger has its own queue on the bus, so valid events do not wait for it.
     """
-    copies = [
+    copies: list[dict[str, Any]] = [
         each | {"name": f"bad-{each['name']}", "filters": {"script": "return event.bad"}} for each in dependencies
     ]
     names = [each["name"] for each in copies]

@@ -82,7 +82,7 @@ def template_options(template: dict[str, Any], *, skip_strangers: bool = False) 
         if command[:1] == ["step"] and len(command) > 1:
             try:
                 step = main.get_command(context, str(command[1]))
-            except (ImportError, AttributeError):
+            except ImportError, AttributeError:
                 if not skip_strangers:
                     raise
                 continue

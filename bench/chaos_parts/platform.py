@@ -126,6 +126,6 @@ class Platform:
         for line in reversed(lines):
             try:
                 return str(json.loads(line)["event"])
-            except (ValueError, KeyError, TypeError):
+            except ValueError, KeyError, TypeError:
                 continue
         return ""

@@ -83,7 +83,7 @@ class Key:
         expected = f"expected 32 random bytes in base64. Check {where}. To generate a key, run: openssl rand -base64 32"
         try:
             raw = base64.b64decode(text, validate=True)
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             raise BadParameters(f"The backup key ({len(text)} characters) is not valid base64; {expected}") from None
         if len(raw) != 32:
             raise BadParameters(f"The backup key has {len(raw)} bytes; {expected}")
@@ -217,7 +217,7 @@ class Cipher:
             data_key = AESGCM(key.raw).decrypt(
                 wrapped[:NONCE_BYTES], wrapped[NONCE_BYTES:], _key_wrap_context(str(name))
             )
-        except (InvalidTag, KeyError, ValueError):
+        except InvalidTag, KeyError, ValueError:
             raise DecryptionError(
                 f"{_FILE} of {name} was modified: its data key cannot be decrypted. Restore from a different backup."
             ) from None
@@ -377,7 +377,7 @@ class DecryptingStream:
         nonce = _nonce(self._number, last)
         try:
             plaintext: bytes = self._gcm.decrypt(nonce, content, self._name.encode() + b"\0" + nonce)
-        except (InvalidTag, ValueError):
+        except InvalidTag, ValueError:
             raise DecryptionError(
                 f"{self._name} cannot be decrypted at segment {self._number}. It is damaged, truncated or replaced. "
                 "Restore from a different backup."

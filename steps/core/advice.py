@@ -172,7 +172,7 @@ def loads(text: str) -> list[Advice]:
     """Parse the output. Return nothing for any other text, such as a custom step's own output of that name."""
     try:
         return [_from_json(entry) for entry in json.loads(text)]
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return []
 
 

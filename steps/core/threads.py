@@ -6,23 +6,19 @@ import threading
 from collections.abc import Callable, Collection, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
-from typing import TypeVar
-
-_Item = TypeVar("_Item")
-_Result = TypeVar("_Result")
 
 
-def map_in_threads(
-    function: Callable[[_Item], _Result], items: Collection[_Item], most: int | None = None
-) -> list[_Result]:
+def map_in_threads[Item, Result](
+    function: Callable[[Item], Result], items: Collection[Item], most: int | None = None
+) -> list[Result]:
     """Return `function(item)` for each item, in order. Each call has its own thread, with at most `most` at a time."""
     with ThreadPoolExecutor(most or max(1, len(items))) as pool:
         return list(pool.map(function, items))
 
 
-def start_daemon(function: Callable[[], _Result]) -> Future[_Result]:
+def start_daemon[Result](function: Callable[[], Result]) -> Future[Result]:
     """Call a function that may hang. Unlike a thread of a pool, its thread does not keep the step from exiting."""
-    future: Future[_Result] = Future()
+    future: Future[Result] = Future()
 
     def run() -> None:
         try:
@@ -51,10 +47,10 @@ def in_background(work: Callable[[threading.Event], None], wait_seconds: float |
         thread.join(wait_seconds)
 
 
-def run_workers(work: Callable[[_Item], None], arguments: Collection[_Item], stopped: threading.Event) -> None:
+def run_workers[Item](work: Callable[[Item], None], arguments: Collection[Item], stopped: threading.Event) -> None:
     """Run `work` for each argument in its own thread. If any thread fails, set `stopped` and raise its error."""
 
-    def run(argument: _Item) -> None:
+    def run(argument: Item) -> None:
         try:
             work(argument)
         except BaseException:
@@ -64,11 +60,11 @@ def run_workers(work: Callable[[_Item], None], arguments: Collection[_Item], sto
     map_in_threads(run, arguments)
 
 
-def share_work(work: Callable[[Iterator[_Item]], None], items: Iterable[_Item], workers: int) -> None:
+def share_work[Item](work: Callable[[Iterator[Item]], None], items: Iterable[Item], workers: int) -> None:
     """Run `work` in several threads. Each gets an iterator that takes items until none is left or a thread fails."""
     pending, lock, stopped = iter(items), threading.Lock(), threading.Event()
 
-    def take() -> _Item | None:
+    def take() -> Item | None:
         with lock:
             return None if stopped.is_set() else next(pending, None)
 

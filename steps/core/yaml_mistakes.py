@@ -20,7 +20,7 @@ def yaml_mistake(text: str) -> str:
         # A no-break space makes a line a part of a plain scalar, so the parser may fail only on the next one.
         lines = list(enumerate(text.split("\n")))[max(last - 1, 0) : last + 1]
         return next(filter(None, (_wrong_space(line, number) for number, line in reversed(lines))), "")
-    except (yaml.YAMLError, RecursionError):
+    except yaml.YAMLError, RecursionError:
         return ""
     return node_mistake(root)
 

@@ -283,7 +283,7 @@ def read_uploaded() -> Measurement | None:
     try:
         with closing(Bucket.from_environment(connections=1)) as bucket:
             content = bucket.get(f"{os.environ['TIPHYS_ARTIFACT_FOLDER']}/{FILE}")
-    except (StepError, KeyError):
+    except StepError, KeyError:
         return None
     return from_json(json.loads(gzip.decompress(content)))
 

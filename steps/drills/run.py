@@ -14,6 +14,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, fields, replace
+from typing import Any
 
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, require_verified_router
 from steps.cluster.locks import cluster_lock, journal, past_runs
@@ -91,7 +92,7 @@ def run_drill(
 ) -> Measurement:
     """Run a drill with the options of its step. Parameters that the step lacks keep their defaults."""
     endpoint = application_of(context.kube, options)
-    values = asdict(options) | {"app_url": endpoint.url if endpoint else ""}
+    values: dict[str, Any] = asdict(options) | {"app_url": endpoint.url if endpoint else ""}
     names = values.keys() & {each.name for each in fields(DrillParameters)}
     parameters = DrillParameters(**{name: values[name] for name in names})
     context = replace(context, switch_rules=SwitchRules.of(options))

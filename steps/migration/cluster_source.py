@@ -5,7 +5,6 @@ from __future__ import annotations
 import ssl
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
 
 from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import SERVER_PORT, query
@@ -23,7 +22,6 @@ from steps.migration.source import MAX_PASSWORD_BYTES, PRIVILEGES, SourceServer
 from steps.migration.source_trust import FINGERPRINT
 
 _GRANTED = (*PRIVILEGES, "XA_RECOVER_ADMIN", "RELOAD", "LOCK TABLES", "ALTER")
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -40,7 +38,7 @@ class _Recording(Trust):
     def context(self, is_router: bool) -> ssl.SSLContext:
         return self.rule.context(is_router)
 
-    def connect(self, host: str, port: int, attempt: Callable[[], T]) -> T:
+    def connect[T](self, host: str, port: int, attempt: Callable[[], T]) -> T:
         return self.rule.connect(host, port, attempt)
 
 

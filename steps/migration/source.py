@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
-from typing import TypeVar
 
 from steps.backups.comparison.inventory import read_inventory, read_versions
 from steps.backups.dump_format.row_reader import set_up_session
@@ -30,7 +29,6 @@ DDL_ATTEMPTS = 5
 PRIVILEGES = ("SELECT", "SHOW VIEW", "TRIGGER", "EVENT", "PROCESS", "REPLICATION SLAVE", "REPLICATION CLIENT")
 MAX_PASSWORD_BYTES = 32
 """The limit of a replication channel."""
-T = TypeVar("T")
 
 _REPLICA = """
 SELECT 1 FROM performance_schema.replication_applier_status
@@ -166,7 +164,7 @@ def is_replica(connection: Connection) -> bool:
     return bool(query(connection, _REPLICA))
 
 
-def repeat_after_ddl(work: Callable[[], T]) -> T:
+def repeat_after_ddl[T](work: Callable[[], T]) -> T:
     """Call a function that reads a snapshot, and repeat it if the source's DDL has disturbed it."""
     for _ in range(DDL_ATTEMPTS - 1):
         try:

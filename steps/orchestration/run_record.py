@@ -57,7 +57,8 @@ class RunRecord:
     def parse(cls, document: Object) -> RunRecord:
         values = {field.name: document[field.name] for field in fields(cls)}
         people = {role: Person(**values[role]) for role in ("submitter", "approver") if values[role]}
-        return cls(**(values | people))
+        values.update(people)
+        return cls(**values)
 
 
 def is_change(run: Run) -> bool:

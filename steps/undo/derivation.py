@@ -83,7 +83,7 @@ class Derivation:
             with read_lease(scratch.bucket, backup, self._request.workflow, resumable=False, required=False):
                 target, recovery, script = self._restore(scratch, plan.recovery)
             self._replay(target, replace(plan, recovery=recovery), script)
-        except (Temporary, CannotDerive):
+        except Temporary, CannotDerive:
             raise
         except TransactionRefused as error:
             raise CannotDerive(f"the scratch server rejected {error.gtid} with error {error.number}") from None

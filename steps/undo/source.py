@@ -6,7 +6,6 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
 from datetime import datetime
-from typing import TypeVar
 
 from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.backups.binlogs.archive.prefetch import open_pieces
@@ -23,9 +22,8 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.core.errors import Refused, Temporary
 
-Transactions = Generator[tuple[Transaction, BinlogReader], None, None]
-_Item = TypeVar("_Item", bound=Batch | Transaction)
-_Items = Generator[tuple[_Item, BinlogReader], None, None]
+Transactions = Generator[tuple[Transaction, BinlogReader]]
+type _Items[Item: Batch | Transaction] = Generator[tuple[Item, BinlogReader]]
 CONFIRMED_GTIDS = 1000
 """Number of archived transactions at the end of a GTID range that are compared with the primary's."""
 
@@ -141,7 +139,9 @@ class Log:
             executed, lambda reader: (item for item in reader.scan(screen) if not isinstance(item, Event))
         )
 
-    def _read(self, executed: GtidSet, items_of: Callable[[Scanner], Iterator[_Item]]) -> _Items[_Item]:
+    def _read[Item: Batch | Transaction](
+        self, executed: GtidSet, items_of: Callable[[Scanner], Iterator[Item]]
+    ) -> _Items[Item]:
         if self._extent and self._pieces:
             yield from self._read_archive(self._extent, items_of)
         missing = executed - self.known
@@ -165,7 +165,9 @@ class Log:
             self._remember(stream.reader)
         self.known |= missing | GtidSet.of(extra)
 
-    def _read_archive(self, extent: Extent, items_of: Callable[[Scanner], Iterator[_Item]]) -> _Items[_Item]:
+    def _read_archive[Item: Batch | Transaction](
+        self, extent: Extent, items_of: Callable[[Scanner], Iterator[Item]]
+    ) -> _Items[Item]:
         archived = extent.last.known - self.known
         logs = read_logs({"the primary": self._address}, self._credentials)
         if not logs:

@@ -143,7 +143,7 @@ def decode(stored: bytes | None, field: Field, *, partial: bool = False) -> Valu
     data = stored[field.prefix :]
     try:
         return list(json_edits(data)) if partial else _decode(data, field)
-    except (struct.error, LookupError, ValueError):
+    except struct.error, LookupError, ValueError:
         # Show invalid values in hexadecimal. One example is the empty default of a NOT NULL geometry column.
         return _hexadecimal(data)
 

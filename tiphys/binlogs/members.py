@@ -6,7 +6,6 @@ from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager
 from datetime import datetime
 from functools import cached_property
-from typing import TypeVar
 
 from steps.clients.kube.errors import ApiError, Forbidden
 from steps.clients.kube.port_forward import LOOPBACK, forward
@@ -27,7 +26,6 @@ from tiphys.clients.user import UserClient
 from tiphys.errors import ToolError
 
 CATCH_UP_SECONDS = 2
-_Item = TypeVar("_Item", bound=Transaction | Passed)
 _STATE_SQL = (
     "SELECT @@global.gtid_executed, @@global.gtid_purged, TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))"
 )
@@ -54,18 +52,18 @@ class BinlogServer:
                 session(LOOPBACK, port, self._credentials, what=f"pod {self.pod}", timeout=10) as connection,
             ):
                 yield connection
-        except (ToolError, ApiError):
+        except ToolError, ApiError:
             raise
         except StepError as error:
             raise ToolError(f"cannot read the binlogs of {self.pod}: {error}") from error
 
-    def read(self, after: GtidSet, until: GtidSet) -> Generator[tuple[Transaction, BinlogReader], None, None]:
+    def read(self, after: GtidSet, until: GtidSet) -> Generator[tuple[Transaction, BinlogReader]]:
         """Yield the transactions that are in `until` but not in `after`."""
         return self.select(after, until, Scanner.transactions)
 
-    def select(
-        self, after: GtidSet, until: GtidSet, items_of: Callable[[Scanner], Iterator[_Item]]
-    ) -> Generator[tuple[_Item, BinlogReader], None, None]:
+    def select[Item: Transaction | Passed](
+        self, after: GtidSet, until: GtidSet, items_of: Callable[[Scanner], Iterator[Item]]
+    ) -> Generator[tuple[Item, BinlogReader]]:
         """Like `read`, with a function that yields an item for each transaction of a log."""
         missing = until - after
         if not (remaining := len(missing)):

@@ -17,7 +17,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from datetime import datetime
 from itertools import chain, zip_longest
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from steps.clients.mysql.tokens import Name
 from steps.cluster.state.join_guard import VIEW
@@ -34,7 +34,6 @@ shape is not a sign of a mistake.
 """
 _EXACT_ROWS = 16
 _LITERALS = re.compile(r"""(?:(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|/\*.*?\*/|-?\b\d[\w.]*|NULL\b)[\s,()]*)+""")
-T = TypeVar("T")
 
 
 class Omitted(NamedTuple):
@@ -166,5 +165,5 @@ def _shape(summary: Summary, change: Change) -> int:
     return hash((size, frozenset(summary.changes), summary.updated.get(change), first_statement))
 
 
-def _interleave(groups: Iterable[Iterable[T]]) -> Iterator[T]:
+def _interleave[T](groups: Iterable[Iterable[T]]) -> Iterator[T]:
     return (item for item in chain.from_iterable(zip_longest(*groups)) if item is not None)

@@ -121,7 +121,8 @@ def named_layout(logged: Layout, definition: Definition, source: str, max_hidden
         max_hidden: The number of hidden columns that functional indexes may have added at the end.
     """
     columns = definition.columns
-    if not 0 <= len(logged.fields) - len(columns) <= max_hidden or not all(map(_fits, logged.fields, columns)):
+    hidden = len(logged.fields) - len(columns)
+    if not 0 <= hidden <= max_hidden or not all(map(_fits, logged.fields, columns, strict=False)):
         return None
     fields = [
         replace(field, name=column.written_name, labels=column.labels)

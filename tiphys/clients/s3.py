@@ -48,7 +48,7 @@ def reports_bucket(cluster: UserClient, endpoint: str | None = None) -> Iterator
     """Yield the folder of the runs, with the key of `REPORTS_SECRET` if the user has it, or else the steps' key."""
     try:
         values = cluster.secret(REPORTS_SECRET)
-    except (Forbidden, NotFound):
+    except Forbidden, NotFound:
         name = SECRET
         settings = settings_of(cluster, endpoint)
     else:
@@ -86,7 +86,7 @@ def open_bucket(settings: Settings, shared_client: Any = None) -> Iterator[Bucke
         finally:
             if shared_client is None:
                 bucket.close()
-    except (ToolError, ApiError):
+    except ToolError, ApiError:
         raise
     except StepError as error:
         raise ToolError(f"{error}{_hint(settings, error)}") from error

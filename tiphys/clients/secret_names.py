@@ -28,6 +28,6 @@ def token_scopes(cluster: UserClient) -> list[str]:
 def _annotations(cluster: UserClient) -> dict[str, str]:
     try:
         settings = cluster.get("configmaps", CONFIG_MAP)
-    except (NotFound, Forbidden):
+    except NotFound, Forbidden:
         return {}
     return Meta(settings).annotations

@@ -175,7 +175,7 @@ class UserClient(Kube):
         review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
         try:
             answer = self.call("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", review)
-        except (NotFound, Forbidden, Busy):
+        except NotFound, Forbidden, Busy:
             return {}
         name = lookup(answer, "status", "userInfo", "username")
         return {annotation: name} if name else {}

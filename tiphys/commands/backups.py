@@ -307,7 +307,7 @@ def _installation(cluster: UserClient) -> str:
             return fixed
     try:
         return fingerprint(cluster.config_map("kube-root-ca.crt")["ca.crt"].encode())
-    except (StepError, KeyError):
+    except StepError, KeyError:
         return installation_id(str(cluster.where.kubeconfig or ""), cluster.where.context)
 
 

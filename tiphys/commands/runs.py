@@ -177,7 +177,7 @@ def trigger(
         defaults = {name: rule.default for name, rule in rules.items() if rule.default is not None}
         try:
             keys.require_same_request(_wait_for_creation(cluster, posted.workflow), template, values, defaults)
-        except (NotFound, Forbidden, Unreachable):
+        except NotFound, Forbidden, Unreachable:
             if then_wait or output == "json":
                 raise
             click.echo(f"{posted.workflow} cannot be read yet, so it was not compared with this request", err=True)
@@ -438,7 +438,7 @@ def _find_schedule(cluster: UserClient, requested: str | None) -> Object | None:
     except NotFound as missing:
         try:
             return cluster.schedule(name)
-        except (NotFound, Forbidden):
+        except NotFound, Forbidden:
             raise missing from None
 
 

@@ -80,7 +80,7 @@ class Runs:
         """Wait for a run to end. If interrupted, stop the run, so that its lock does not block the next demo."""
         try:
             return self._poll(name, watch)
-        except (KeyboardInterrupt, SystemExit):
+        except KeyboardInterrupt, SystemExit:
             with suppress(StepError):
                 stop(self._cluster, name, "Stop")
                 self._poll(name, None)

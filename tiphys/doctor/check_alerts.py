@@ -21,7 +21,7 @@ def check(kube: ObjectClient, objects: list[Object]) -> Iterator[Finding]:
     """
     try:
         data = config_map_data(kube.get("configmaps", MAPPING))
-    except (Forbidden, NotFound, BinaryKeys):  # `check_config_maps` reports the last.
+    except Forbidden, NotFound, BinaryKeys:  # `check_config_maps` reports the last.
         return
     allowed: dict[str, str] = next((item["data"] for item in objects if item["metadata"]["name"] == rules.RULES), {})
     settings = parse_settings(data, rules.decode(allowed))

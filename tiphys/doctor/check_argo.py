@@ -241,6 +241,6 @@ def _bus_versions(kube: ObjectClient, workload: Object) -> list[str]:
             data = kube.within(namespace).get("configmaps", name).get("data") or {}
             settings = yaml.safe_load(data.get(_EVENTS_SETTINGS, ""))
             return [str(entry["version"]) for entry in settings["eventBus"]["jetstream"]["versions"]]
-        except (Forbidden, NotFound, yaml.YAMLError, KeyError, TypeError):
+        except Forbidden, NotFound, yaml.YAMLError, KeyError, TypeError:
             continue
     return []

@@ -60,7 +60,7 @@ def storage_class(kube: ObjectClient) -> Finding:
     )
     try:
         listed = kube.objects_of(kube.resource("storage.k8s.io/v1", "StorageClass"))
-    except (Forbidden, UnknownKind):
+    except Forbidden, UnknownKind:
         return Finding("storage-class", WARNING, "you do not have permission to list storage classes")
     if finding := _class_of_default_profile(kube, [item["metadata"]["name"] for item in listed]):
         return finding
@@ -178,7 +178,7 @@ def installation_id(kube: ObjectClient) -> Iterator[Finding]:
             if installation.parse_id(settings.get(check, "")):
                 return
         bundle = kube.config_map("kube-root-ca.crt").get("ca.crt", "")
-    except (Forbidden, NotFound):
+    except Forbidden, NotFound:
         return
     except BadParameters as error:
         yield Finding(check, ERROR, str(error))

@@ -18,7 +18,7 @@ def check(kube: ObjectClient) -> Iterator[Finding]:
     for name in (SETTINGS, CONFIG_MAP, PROFILES, MAPPING):
         try:
             config_map_data(kube.get("configmaps", name))
-        except (Forbidden, NotFound):
+        except Forbidden, NotFound:
             continue
         except BinaryKeys as error:
             yield Finding("config-maps", ERROR, f"ConfigMap {name} has binary data", (str(error),))

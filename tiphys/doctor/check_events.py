@@ -23,7 +23,7 @@ def check(kube: ObjectClient) -> Iterator[Finding]:
     """Yield a warning if any accepted event failed to start a run."""
     try:
         letters = dead_letters(kube, kube.namespace)
-    except (Forbidden, NotFound):
+    except Forbidden, NotFound:
         # Report nothing here, because `tiphys doctor` has separate checks for missing permissions and CRDs.
         return
     if letters:
@@ -39,7 +39,7 @@ def pods(kube: ObjectClient) -> Iterator[Finding]:
     for label in ("eventbus-name", "eventsource-name", "sensor-name"):
         try:
             crashing = [name_of(pod) for pod in kube.all("pods", label) if _is_crashing(pod)]
-        except (Forbidden, NotFound):
+        except Forbidden, NotFound:
             return
         if crashing:
             fix = [f"for the cause: kubectl -n {kube.namespace} logs {crashing[0]} -c main"]
@@ -65,7 +65,7 @@ def streams(kube: ObjectClient) -> Iterator[Finding]:
     try:
         buses = kube.all("pods", "eventbus-name")
         clients = [*kube.all("pods", "eventsource-name"), *kube.all("pods", "sensor-name")]
-    except (Forbidden, NotFound):
+    except Forbidden, NotFound:
         return
     if not buses or not all(any("emptyDir" in item for item in _stream_volumes(bus)) for bus in buses):
         return

@@ -40,7 +40,7 @@ def _ingress(kube: ObjectClient, ingress: Object) -> Iterator[Finding]:
     class_name = ingress["spec"]["ingressClassName"]
     try:
         listed = kube.objects_of(kube.resource("networking.k8s.io/v1", "IngressClass"))
-    except (Forbidden, UnknownKind):
+    except Forbidden, UnknownKind:
         yield Finding("ingress-class", WARNING, f"you do not have permission to check for ingress class {class_name}")
         return
     names = sorted(item["metadata"]["name"] for item in listed)

@@ -38,7 +38,7 @@ def check(kube: ObjectClient) -> Iterator[Finding]:
     """Warn if the key in `REPORTS_SECRET` does not work, or reaches more than reports."""
     try:
         values = kube.secret(REPORTS_SECRET)
-    except (Forbidden, NotFound):
+    except Forbidden, NotFound:
         return
     try:
         settings = settings_from(kube, REPORTS_SECRET, values)

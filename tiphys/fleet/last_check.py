@@ -34,7 +34,7 @@ def _results(metrics: Object, outcomes: dict[str, str]) -> list[Result] | None:
     """
     try:
         times = {outcome: int(metrics[key]) for key, outcome in outcomes.items()}
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None
     if min(times.values()) < 0:
         return None

@@ -120,5 +120,5 @@ def _list_everywhere(cluster: UserClient, path: str, **query: str) -> list[Objec
 def _all_names(cluster: UserClient) -> list[str]:
     try:
         return [item["metadata"]["name"] for item in _list_everywhere(cluster, "/api/v1/namespaces")]
-    except (Forbidden, Busy):
+    except Forbidden, Busy:
         return []

@@ -15,7 +15,7 @@ from concurrent.futures import Executor, Future
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.binlogs.archive.layout import Extent, archives_of
@@ -43,8 +43,6 @@ HISTORY = "history"
 
 CONNECTIONS = 64
 """Connection pool size of an S3 client. The threads that read clusters and manifests all share this pool."""
-
-_T = TypeVar("_T")
 
 
 class Manifests:
@@ -212,7 +210,7 @@ class Buckets:
         return bucket
 
 
-class _Once(Generic[_T]):
+class _Once[T]:
     """A thread-safe cache that computes one value per `Settings`.
 
     Concurrent callers wait for the first caller's computation, and receive its result or its exception.
@@ -221,10 +219,10 @@ class _Once(Generic[_T]):
     def __init__(self) -> None:
         self._lock = threading.Lock()
         # Use a list instead of a dict, because `Settings` is not hashable.
-        self._known: list[tuple[Settings, Future[_T]]] = []
+        self._known: list[tuple[Settings, Future[T]]] = []
 
-    def get(self, settings: Settings, compute: Callable[[], _T]) -> _T:
-        own: Future[_T] = Future()
+    def get(self, settings: Settings, compute: Callable[[], T]) -> T:
+        own: Future[T] = Future()
         with self._lock:
             future = next((future for known, future in self._known if known == settings), own)
             if future is own:

@@ -27,7 +27,7 @@ def lines(rows: Sequence[Row], notes: Sequence[str], now: datetime, *, with_name
         if len(name) > name_width:
             table += wrap(name, WIDTH)
             name = ""
-        table.append("  ".join(map(str.ljust, (name, *line), (name_width, *widths))).rstrip())
+        table.append("  ".join(map(str.ljust, (name, *line), (name_width, *widths), strict=True)).rstrip())
     subjects: dict[str, list[str]] = {}
     for name, row in zip(names, rows, strict=True):
         for note in dict.fromkeys(row.notes):

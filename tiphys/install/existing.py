@@ -62,7 +62,7 @@ def find(kube: ObjectClient, api_version: str, kind: str, name: str) -> Object |
     """Return an object, or None if it is missing or unreadable. The permission check reports unreadable objects."""
     try:
         return kube.find_object({"apiVersion": api_version, "kind": kind, "metadata": {"name": name}})
-    except (Forbidden, UnknownKind):
+    except Forbidden, UnknownKind:
         return None
 
 

@@ -26,7 +26,7 @@ def guarded_clusters(api: UserClient) -> list[str]:
         declarations = Declarations.of(api.get("configmaps", CONFIG_MAP))
     try:
         clusters = [declarations.apply(each) for each in api.clusters()]
-    except (NotFound, Forbidden):
+    except NotFound, Forbidden:
         return []
     return [each.name for each in clusters if each.labels.get(JOIN_GUARD) == "on" and each.server_count > 1]
 

@@ -10,7 +10,7 @@ import pickle
 import re
 from collections.abc import Iterable
 from pathlib import Path
-from typing import TypeVar, cast
+from typing import cast
 
 import yaml
 
@@ -21,7 +21,6 @@ from tiphys.merge_patch import merge
 KUSTOMIZATION = "kustomization.yaml"
 CLUSTER_WIDE = frozenset({"Namespace", "ClusterRole", "ClusterRoleBinding", "CustomResourceDefinition"})
 """The cluster-scoped kinds that Tiphys installs."""
-_T = TypeVar("_T")
 _ONE_LABEL = re.compile(r"[\w./-]+=[\w.-]+")
 _KNOWN = frozenset({"apiVersion", "kind", "namespace", "resources", "components", "patches", "configurations"})
 
@@ -124,9 +123,9 @@ def key_of(obj: Object) -> tuple[str, str, str]:
     return version.rpartition("/")[0], str(obj["kind"]), str(obj["metadata"]["name"])
 
 
-def _copy(value: _T) -> _T:
+def _copy[T](value: T) -> T:
     """Return a deep copy, several times as fast as `copy.deepcopy`."""
-    return cast(_T, pickle.loads(pickle.dumps(value)))
+    return cast(T, pickle.loads(pickle.dumps(value)))
 
 
 def _read(path: Path) -> list[Object]:

@@ -85,7 +85,7 @@ def find_clusters(kube: ObjectClient) -> Clusters | None:
     """Return the MySQL clusters of the namespace, or None if they cannot be listed."""
     try:
         listed = clusters_with_declared(kube)
-    except (Forbidden, NotFound):
+    except Forbidden, NotFound:
         return None
     clusters = {}
     for cluster in listed:

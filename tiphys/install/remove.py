@@ -117,7 +117,7 @@ def all_objects(kube: ObjectClient) -> list[str]:
                 continue
             try:
                 listed = kube.objects_of(resource)
-            except (NotFound, Forbidden):
+            except NotFound, Forbidden:
                 continue
             for item in listed:
                 is_default = (item["kind"], item["metadata"]["name"]) in _DEFAULT_OBJECTS
@@ -160,7 +160,7 @@ def _active_runs(kube: ObjectClient) -> list[Object]:
             kube.resource("argoproj.io/v1alpha1", "Workflow"), "workflows.argoproj.io/completed!=true"
         )
         templates = kube.objects_of(kube.resource("argoproj.io/v1alpha1", "WorkflowTemplate"))
-    except (NotFound, UnknownKind):
+    except NotFound, UnknownKind:
         return []
     others = {template["metadata"]["name"] for template in templates if not _uses_tiphys(template)}
 

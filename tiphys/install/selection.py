@@ -181,6 +181,6 @@ def _s3_port(kube: ObjectClient, s3: credentials.S3 | None) -> int:
         return s3.port
     try:
         data = kube.secret(SECRET)
-    except (NotFound, Forbidden):
+    except NotFound, Forbidden:
         return 0
     return credentials.S3(data.get("bucket", ""), data.get("endpoint", "")).port

@@ -121,7 +121,7 @@ def _fields(line: str) -> dict[str, Any]:
 def _time(fields: dict[str, Any]) -> str:
     try:
         return f"{datetime.fromisoformat(str(fields['time'])).astimezone():%H:%M:%S}"
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return ""
 
 

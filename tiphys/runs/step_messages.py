@@ -106,7 +106,7 @@ class StepMessages:
             # The API server asks the pod's node for the log, so this is also the slow answer for a lost node.
             self._last_read[row.id] = time.monotonic() + UNREACHABLE_SECONDS
             return []
-        except (StepError, HTTPError, OSError):
+        except StepError, HTTPError, OSError:
             return []
 
     def _start_problem(self, row: Row) -> str:

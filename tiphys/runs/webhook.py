@@ -128,12 +128,12 @@ def _parse_response(body: bytes, expected: str) -> WebhookResponse:
     try:
         document = json.loads(body)
         return WebhookResponse(str(document["workflow"]), bool(document.get("duplicate")))
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return WebhookResponse(expected, False)
 
 
 def _error_message(body: bytes) -> str:
     try:
         return str(json.loads(body)["error"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return body.decode(errors="replace").strip()[:200]

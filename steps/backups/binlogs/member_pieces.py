@@ -40,7 +40,7 @@ class MemberPieces:
             pieces.append(Piece(number=number, known=known, newest=EPOCH, gtids=gtids, source=f"{address}/{file}"))
         return cls(address, credentials, tuple(pieces))
 
-    def open(self, wanted: GtidSet) -> Generator[tuple[Piece, Scanner], None, None]:
+    def open(self, wanted: GtidSet) -> Generator[tuple[Piece, Scanner]]:
         """Yield the pieces from the first to the last one that has a `wanted` transaction, each with a reader."""
         needed = [at for at, piece in enumerate(self.pieces) if piece.gtids & wanted]
         if not needed:

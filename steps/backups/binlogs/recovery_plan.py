@@ -135,7 +135,7 @@ class RecoveryPlan:
     has_plain_pieces: bool = False
     summaries: Summaries = field(default_factory=Summaries, compare=False, repr=False)
 
-    def open(self, wanted: GtidSet, keyring: Keyring | None) -> Generator[tuple[Piece, Scanner], None, None]:
+    def open(self, wanted: GtidSet, keyring: Keyring | None) -> Generator[tuple[Piece, Scanner]]:
         """Yield the binlog pieces that contain `wanted`, in order. See `open_pieces`."""
         yield from open_pieces(self.archive, self.numbers, wanted, keyring)
         if self.unarchived:
@@ -429,7 +429,7 @@ def _survey(
     return largest, [commit for commit in commits_of(archive, last, keyring) if commit.gtid in wanted][-1]
 
 
-def stored_pieces(archive: Archive, numbers: range, wanted: GtidSet) -> Generator[tuple[Piece, bool], None, None]:
+def stored_pieces(archive: Archive, numbers: range, wanted: GtidSet) -> Generator[tuple[Piece, bool]]:
     """Yield the manifests of the pieces that have `wanted` transactions, and whether each piece's file is stored.
 
     Raises:

@@ -53,7 +53,7 @@ class TimeSearch:
         gaps = [gap for gap in extent.last.gaps if until <= gap.after and not is_ahead(gap.after, gap.found)]
         return extent.archive.piece(extent.find(lambda piece: gaps[0] in piece.gaps)) if gaps else extent.last
 
-    def pieces(self, until: datetime, last: int) -> Generator[Piece, None, None]:
+    def pieces(self, until: datetime, last: int) -> Generator[Piece]:
         """Yield the readable manifests around a time that have commits, up to the number `last` at most."""
         numbers = self.numbers(until, until)
         with (

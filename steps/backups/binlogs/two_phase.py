@@ -10,7 +10,6 @@ import re
 from collections.abc import Iterator
 from enum import StrEnum
 from itertools import chain, islice
-from typing import Generic, TypeVar
 
 from steps.backups.binlogs.statements.query_event import is_begin, read_query
 from steps.clients.mysql.binlog.events import HEADER, QUERY, XA_PREPARE, Event
@@ -19,7 +18,6 @@ from steps.clients.mysql.prepared_xa import format_xid
 
 _STATEMENT = re.compile(r"XA (START|COMMIT|ROLLBACK) X'(\w*)',X'(\w*)',(\d+)")
 """The server generates the text of the XA statements that it logs."""
-T = TypeVar("T")
 
 
 class Phase(StrEnum):
@@ -71,7 +69,7 @@ def _xa_statement(event: Event, checksum_bytes: int) -> re.Match[str] | None:
     return _STATEMENT.match(read_query(event, checksum_bytes, whole=False).sql)
 
 
-class Pairing(Generic[T]):
+class Pairing[T]:
     """Keeps a reader's value for each prepared part, until the second part follows in the binary log."""
 
     def __init__(self) -> None:

@@ -7,7 +7,7 @@ of the manifest, so it is made only for backups that are about to be chosen.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import backup_prefix
@@ -22,9 +22,6 @@ from steps.core.log import log
 class _Named(Protocol):
     @property
     def name(self) -> str: ...
-
-
-B = TypeVar("B", bound=_Named)
 
 
 def lacking_files(bucket: Bucket, name: str) -> str:
@@ -64,7 +61,7 @@ def has_all_files(bucket: Bucket, name: str) -> bool:
     return not lacking
 
 
-def from_first_intact(bucket: Bucket, backups: Sequence[B]) -> list[B]:
+def from_first_intact[B: _Named](bucket: Bucket, backups: Sequence[B]) -> list[B]:
     """Return `backups`, which must not be empty, without the leading ones that lack files.
 
     Raises:

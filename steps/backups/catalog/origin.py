@@ -67,6 +67,6 @@ def read_origin(bucket: Bucket, name: str, keys: Sequence[str]) -> tuple[bool, d
                 return True, {}
             instance = loads(INSTANCE, content)
             return str(instance.get("dumper", "")).startswith("tiphys "), instance
-    except (ObjectNotFound, ObjectUnreadable, InvalidDump):
+    except ObjectNotFound, ObjectUnreadable, InvalidDump:
         return False, {}
     return BACKUP_NAME.fullmatch(name) is not None and backup_prefix(name) + DONE not in keys, {}

@@ -109,7 +109,7 @@ def _timings(stored: Any, unit: str, at: datetime) -> tuple[Timing, ...]:
         amount = int(stored[unit])
         seconds = float(stored["seconds"])
         start_seconds = float(stored.get("startSeconds", 0))
-    except (KeyError, TypeError, ValueError, OverflowError):
+    except KeyError, TypeError, ValueError, OverflowError:
         return ()
     is_valid = all(0 <= value < math.inf for value in (amount, seconds, start_seconds))
     return (Timing(at=at, amount=amount, seconds=seconds, start_seconds=start_seconds),) if is_valid else ()

@@ -107,7 +107,7 @@ def watch_snapshot(
     with in_background(watchdog.run):
         try:
             yield watchdog.check
-        except (StepError, mysql.connector.Error):
+        except StepError, mysql.connector.Error:
             # If the watchdog has killed the sessions, its reason explains the failure better than a lost connection.
             watchdog.check()
             raise

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import AbstractContextManager, contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from steps.clients.mysql.connection import Connection, query
 from steps.core.errors import StepError
@@ -27,10 +27,9 @@ _BLOCKER = "DO (SELECT 1 FROM performance_schema.setup_actors WHERE FALSE FOR UP
 _IS_SLEEPING = "SELECT 1 FROM information_schema.processlist WHERE id = %s AND state = 'User sleep'"
 
 NewSession = Callable[[], AbstractContextManager[Connection]]
-_Result = TypeVar("_Result")
 
 
-def try_in_write_pause(attempt: Callable[[], _Result | None], new_session: NewSession) -> _Result | None:
+def try_in_write_pause[Result](attempt: Callable[[], Result | None], new_session: NewSession) -> Result | None:
     """Repeat `attempt` during one pause, and return its first result. The account needs RELOAD and LOCK TABLES."""
     try:
         with _writes_paused(new_session):

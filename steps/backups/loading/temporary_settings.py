@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
-from typing import TypeVar
 
 from steps.backups.dump_format.source_settings import read_variables
 from steps.backups.loading.rows import Target
@@ -18,8 +17,6 @@ from steps.cluster.state.restores.recovery import RecoveryState, remove_channel
 from steps.cluster.state.topology import query_view
 from steps.core.errors import Temporary
 from steps.core.log import log
-
-T = TypeVar("T")
 
 APPLY_SECONDS = 600
 """How long to wait for a member to catch up with the primary before reverting the member's settings."""
@@ -99,7 +96,7 @@ def _catches_up(connection: Connection, gtids: str) -> bool:
     return False
 
 
-def on_members(target: Target, work: Callable[[Connection], T]) -> list[T]:
+def on_members[T](target: Target, work: Callable[[Connection], T]) -> list[T]:
     """Call `work` with a connection to each member, ending with the primary. Unreachable secondaries are skipped."""
     results = []
     for host in (*target.others, target.host):

@@ -92,7 +92,8 @@ def read_statuses(own: Bucket, namespace: str, cluster: str) -> dict[str, Mirror
             times = {"written": require_time(document["written"]), "until": parse_time(document["until"])}
             times["checked"] = parse_time(document.get("checked"))
             known = {each.name: document[each.name] for each in fields(MirrorStatus) if each.name in document}
-            statuses[document["name"]] = MirrorStatus(**known | times)
+            known.update(times)
+            statuses[document["name"]] = MirrorStatus(**known)
     return statuses
 
 

@@ -186,7 +186,7 @@ class Recorder:
             try:
                 link = self._switch(stack.enter_context(self._dial()))
                 link.call(Request.ATTACH, _OPENING + self._locator)
-            except (CloneError, StepError, OSError):
+            except CloneError, StepError, OSError:
                 # Continue without this connection, which has no data assigned to it yet.
                 # The ATTACH request fails if the clone has ended or the donor accepts no more connections.
                 return

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
 
 from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.dump_format.metadata import RestorePlan
@@ -23,8 +22,6 @@ from steps.cluster.operations.partial_revokes import is_enabled
 from steps.cluster.state.restores.recovery import RecoveryState
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-
-T = TypeVar("T")
 
 _NO_SUCH_GRANT = 1141
 _STRICT_MODE_ERRORS = (1031, 1118, 1478)
@@ -45,7 +42,7 @@ def relaxed_values(target: Target) -> dict[str, str]:
     return {"log_bin_trust_function_creators": "ON", "innodb_strict_mode": strict_mode}
 
 
-def replay_relaxed(connection: Connection, target: Target, state: RecoveryState, replay: Callable[[], T]) -> T:
+def replay_relaxed[T](connection: Connection, target: Target, state: RecoveryState, replay: Callable[[], T]) -> T:
     """Call `replay` with relaxed server settings, saving the original values in `state`.
 
     The original values are restored if the replay fails permanently.
@@ -72,7 +69,7 @@ def replay_relaxed(connection: Connection, target: Target, state: RecoveryState,
         raise
 
 
-def with_partial_revokes(target: Target, replay: Callable[[], T]) -> T:
+def with_partial_revokes[T](target: Target, replay: Callable[[], T]) -> T:
     """Call `replay`, and retry with partial_revokes ON if it stops at a REVOKE that needs the setting.
 
     The variable is not enabled for every replay, because it also changes the result of statements that succeed.

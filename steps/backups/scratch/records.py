@@ -9,7 +9,7 @@ import typing
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from steps.backups.dump_format.manifest import PHYSICAL
 from steps.backups.mirror.location import Location
@@ -20,8 +20,6 @@ SCHEMA = 1
 
 ORDER, OBJECTS, SCRATCH = "order.json", "objects.json", "scratch.json"
 RESTORATION, CHECKS, REPLAY = "restoration.json", "checks.json", "replay.json"
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -316,7 +314,7 @@ def dump_record(record: Any) -> bytes:
     return (json.dumps(document, indent=1, default=str, ensure_ascii=False) + "\n").encode()
 
 
-def parse_record(kind: type[T], content: bytes, file: str) -> T:
+def parse_record[T](kind: type[T], content: bytes, file: str) -> T:
     """Parse a record from JSON. Raise BadParameters, naming `file`, if it has another type or schema version."""
     try:
         values = json.loads(content)
@@ -333,7 +331,7 @@ def parse_record(kind: type[T], content: bytes, file: str) -> T:
         ) from error
 
 
-def load_record(kind: type[T], path: Path) -> T:
+def load_record[T](kind: type[T], path: Path) -> T:
     """Read a record from a file. See `parse_record`."""
     return parse_record(kind, path.read_bytes(), str(path))
 

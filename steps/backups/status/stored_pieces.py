@@ -78,7 +78,7 @@ class PieceListing:
             return []
         return [each.size for each in (self._manifests[number], *self._files[number])]
 
-    def incomplete(self, original: "PieceListing | None" = None) -> list[int]:
+    def incomplete(self, original: PieceListing | None = None) -> list[int]:
         """Return the pieces with a missing or truncated object. A manifest is read only if the listings leave doubt."""
         rewritten = set(self._rewritten())
 

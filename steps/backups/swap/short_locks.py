@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import TypeVar
 
 from steps.backups.loading.rows import Target
 from steps.backups.swap.staging import Name, qualified
@@ -32,14 +31,12 @@ The lock makes a new run wait until the last statement of a killed run has finis
 
 _LOCK_ERRORS = (1205, 1213)
 
-Result = TypeVar("Result")
-
 
 class TryAgain(Exception):
     """Raised by the `work` callback of `with_short_locks` to request a retry in a new session."""
 
 
-def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[Connection], Result]) -> Result:
+def with_short_locks[Result](target: Target, schemas: Collection[str], work: Callable[[Connection], Result]) -> Result:
     """Call `work` in a new session, and retry whenever it times out waiting for a lock.
 
     `work` can be interrupted after any statement, so it must be safe to call again.

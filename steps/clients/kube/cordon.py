@@ -54,7 +54,7 @@ def read(node: Object) -> Cordon | None:
         if not all(isinstance(value, str) for value in (note.workflow, note.namespace, note.since, note.expires)):
             raise TypeError(f"invalid cordon annotation: {values!r}")
         return replace(note, before=note.before is not False)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return Cordon("", "", "", before=True)
 
 

@@ -59,7 +59,7 @@ def _cluster_info(cluster: Mapping[str, Any]) -> dict[str, Any]:
 def _credentials(output: bytes) -> dict[str, str]:
     try:
         status = json.loads(output)["status"]
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return {}
     token = {"token": status["token"]} if status.get("token") else {}
     if not all(status.get(name) for name in _PEM_FIELDS):

@@ -58,7 +58,7 @@ class _PodReader:
             try:
                 response = self._connection.request("GET", path, seconds=CONNECT_SECONDS, retry=False)
                 return self._presence(response.status, read_body(response))
-            except (NoAnswer, StepError):
+            except NoAnswer, StepError:
                 continue
         return Presence.UNKNOWN
 

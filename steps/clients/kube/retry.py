@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from steps.clients.kube.errors import Conflict
 from steps.core.errors import Temporary
@@ -13,10 +13,8 @@ TRIES = 20
 """Maximum number of attempts for an update that conflicts."""
 PAUSE_SECONDS = 0.01
 
-T = TypeVar("T")
 
-
-def retry_or_raise_conflict(change: Callable[[], T]) -> T:
+def retry_or_raise_conflict[T](change: Callable[[], T]) -> T:
     """Call `change`, retrying on conflicts. If every attempt conflicts, the last `Conflict` is raised.
 
     Args:
@@ -29,7 +27,7 @@ def retry_or_raise_conflict(change: Callable[[], T]) -> T:
     return result
 
 
-def retry_on_conflict(change: Callable[[], T], failure: str) -> T:
+def retry_on_conflict[T](change: Callable[[], T], failure: str) -> T:
     """Like `retry_or_raise_conflict`, but raise an error that explains the failure to the user.
 
     Args:
@@ -44,7 +42,9 @@ def retry_on_conflict(change: Callable[[], T], failure: str) -> T:
         raise Temporary(f"{failure}: another client modified it during each of {TRIES} attempts. Try again.") from error
 
 
-def retry_temporary(act: Callable[[], T], seconds: float, *, pause: float = 1.0, on: type[Temporary] = Temporary) -> T:
+def retry_temporary[T](
+    act: Callable[[], T], seconds: float, *, pause: float = 1.0, on: type[Temporary] = Temporary
+) -> T:
     """Call `act`, retrying while it raises :class:`Temporary`.
 
     Args:

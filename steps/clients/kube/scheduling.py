@@ -133,7 +133,7 @@ def _requirement_matches(requirement: Mapping[str, Any], labels: Mapping[str, st
         case "Gt" | "Lt" as operator:
             try:
                 number, limit = int(labels[key]), int(values[0])
-            except (KeyError, ValueError, IndexError):
+            except KeyError, ValueError, IndexError:
                 return False
             return number > limit if operator == "Gt" else number < limit
         case _:

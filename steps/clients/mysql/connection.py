@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from steps.clients.mysql.error_numbers import LOGIN_DENIED
 from steps.clients.mysql.reserved import wait_for_reserved
@@ -28,8 +28,8 @@ from steps.core.own_pod import own_pod
 if TYPE_CHECKING:
     from steps.clients.mysql import driver
 
-Connection: TypeAlias = "driver.Connection"
-"""The type of an open connection. It is a forward reference, because importing the driver slows a step's start."""
+type Connection = driver.Connection
+"""The type of an open connection. The driver is imported lazily, because it slows a step's start."""
 
 NO_ROW_LIMIT = "sql_select_limit = 18446744073709551615"
 """SET SESSION clause for reading all rows. A server-wide sql_select_limit would silently truncate results."""
@@ -218,7 +218,7 @@ def close(connection: Connection) -> None:
 
     try:
         connection.close()
-    except (mysql.connector.Error, OSError):
+    except mysql.connector.Error, OSError:
         connection.disconnect()
 
 

@@ -30,7 +30,7 @@ from steps.core.activity import working
 _TLS_RECORD_BYTES = 16 * 1024
 
 
-def _unsplit_statement(sql_code: bytes, map_results: bool = False) -> Generator[MySQLScriptPartition, None, None]:
+def _unsplit_statement(sql_code: bytes, map_results: bool = False) -> Generator[MySQLScriptPartition]:
     """Yield the statement without splitting it.
 
     This replaces the driver's splitter (``_scripting.py``, 26.10), which splits a routine at a parameter named

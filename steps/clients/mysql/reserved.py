@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from steps.core.polling import poll
 
-T = TypeVar("T")
 _TOO_MANY_CONNECTIONS = 1040
 _WAIT_SECONDS = 2.0
 
@@ -17,7 +15,7 @@ def is_too_many_connections(error: BaseException) -> bool:
     return any(getattr(each, "errno", 0) == _TOO_MANY_CONNECTIONS for each in (error, error.__cause__))
 
 
-def wait_for_reserved(connect: Callable[[], T]) -> T:
+def wait_for_reserved[T](connect: Callable[[], T]) -> T:
     """Retry after error 1040. Every refused client holds the reserved connection until its login has been checked."""
     for _ in poll(_WAIT_SECONDS, interval=0.05):
         try:

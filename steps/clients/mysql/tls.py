@@ -9,12 +9,10 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from steps.core.errors import Temporary
 from steps.core.log import log
-
-T = TypeVar("T")
 
 NOT_VERIFIED = 2026
 """The client error CR_SSL_CONNECTION_ERROR. The peer was rejected, and will be again until someone acts."""
@@ -79,7 +77,7 @@ class Trust(ABC):
         """The next step if a peer offers no TLS, or `context` rejects its certificate."""
         return "Turn on TLS there."
 
-    def connect(self, host: str, port: int, attempt: Callable[[], T]) -> T:
+    def connect[T](self, host: str, port: int, attempt: Callable[[], T]) -> T:
         """Open a connection with `attempt`. An override can learn about an `UnknownCertificate`, and try again."""
         return attempt()
 

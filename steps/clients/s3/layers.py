@@ -10,12 +10,10 @@ import copy
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Self, TypeVar
+from typing import Self
 
 from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable, is_denied
 from steps.core.log import log
-
-_T = TypeVar("_T")
 
 
 class Layered(ABC):
@@ -88,7 +86,7 @@ class Layered(ABC):
                     reason=str(error.__cause__),
                 )
 
-    def each_layer(self, prefix: str, request: Callable[[Self], _T], action: str = "read") -> list[_T]:
+    def each_layer[T](self, prefix: str, request: Callable[[Self], T], action: str = "read") -> list[T]:
         """Call `request` on the bucket's unprefixed view and then on its prefixed view, and return the results.
 
         The unprefixed view is skipped if access to it is denied, or if the `prefix` argument already includes the
@@ -100,7 +98,7 @@ class Layered(ABC):
                 results.append(request(self.unprefixed))
         return [*results, request(self.own)]
 
-    def read(self, key: str, request: Callable[[str], _T]) -> _T:
+    def read[T](self, key: str, request: Callable[[str], T]) -> T:
         """Call `request` with the prefixed key. If that object does not exist, try the key without the prefix.
 
         Raises:
@@ -114,7 +112,7 @@ class Layered(ABC):
                     return request(key)
             raise
 
-    def _read_own(self, key: str, request: Callable[[str], _T]) -> _T:
+    def _read_own[T](self, key: str, request: Callable[[str], T]) -> T:
         try:
             return request(self.full_key(key))
         except ObjectUnreadable as error:

@@ -6,20 +6,16 @@ from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
-from typing import TypeVar
 
 THREADS = 32
 """Number of concurrent requests. More would not help: at 30 ms per request, the process is already CPU-bound."""
 WINDOW = 2 * THREADS
 """Maximum number of results that `map_ahead` computes before the caller consumes them."""
 
-_Item = TypeVar("_Item")
-_Result = TypeVar("_Result")
 
-
-def map_ahead(
-    function: Callable[[_Item], _Result], items: Iterable[_Item], window: int = WINDOW
-) -> Generator[_Result, None, None]:
+def map_ahead[Item, Result](
+    function: Callable[[Item], Result], items: Iterable[Item], window: int = WINDOW
+) -> Generator[Result]:
     """Yield `function(item)` for each item in order, computing up to `window` results ahead in threads.
 
     If a call fails, its exception is raised in place of its result. Closing the generator cancels the calls that have

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from http import HTTPStatus
-from typing import Any, TypeVar
+from typing import Any
 
 from steps.clients.s3.time_limits import limit_attempt, time_limits
 from steps.core.activity import working
@@ -80,7 +80,6 @@ SECRET_FIELD = "TiphysSecret"
 """The field of a response that names the client's Secret, if that is not tiphys-s3."""
 READ_ONLY_FIELD = "TiphysReadOnly"
 """The field of a response that says whether the client only reads."""
-_T = TypeVar("_T")
 
 
 class ObjectNotFound(StepError):
@@ -196,7 +195,7 @@ def _hint(error: Any, code: str, status: int) -> str:
     return _HINTS.get(code, "Check the S3 server for the cause.")
 
 
-def with_retries(action: str, bucket: str, act: Callable[[], _T], *, may_be_slow: bool = False) -> _T:
+def with_retries[T](action: str, bucket: str, act: Callable[[], T], *, may_be_slow: bool = False) -> T:
     """Call `act`, retrying with backoff after temporary errors. Each retry is logged.
 
     Args:

@@ -141,6 +141,6 @@ def is_stale(lock: ClusterLock, phases: Mapping[str, str], now: datetime) -> boo
     if lock.expires:
         try:
             return datetime.fromisoformat(lock.expires) < now
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             return True  # Treat the lock as stale if its expiry time is invalid or has no time zone.
     return True

@@ -67,7 +67,7 @@ def _entry(workflow: str, text: str) -> Entry:
         values = json.loads(text)
         # Take the workflow name from the ConfigMap key, so that an entry with an edited value can still be removed.
         return Entry(str(values.get("cluster", "")), replace(from_values(values), workflow=workflow))
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         return Entry("", ClusterLock(workflow, "", ""))
 
 

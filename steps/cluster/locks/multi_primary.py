@@ -82,7 +82,7 @@ def read(cluster: Cluster) -> MultiPrimaryMode | None:
         numbers = {str(pod): [int(number) for number in pair] for pod, pair in fields.pop("numbers", {}).items()}
         texts = {key: str(value) for key, value in fields.items()}
         return MultiPrimaryMode(**{"workflow": "", "since": "", "primary": "", **texts}, numbers=numbers)
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         return MultiPrimaryMode("", "", "", SETTLED)
 
 

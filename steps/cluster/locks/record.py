@@ -81,7 +81,7 @@ def read_annotation(cluster: Cluster) -> ClusterLock | None:
         return None
     try:
         return from_values(json.loads(text))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return ClusterLock("", "", "")
 
 

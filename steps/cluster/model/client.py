@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from steps.clients.kube.api import STANDARD_RESOURCES, KubeApi, Object, open_connection
 from steps.clients.kube.connection import Connection
@@ -25,7 +25,6 @@ Operator 9.1.0-2.2.2 labels members as `group-member` (cluster_objects.py), but 
 The selector therefore uses `!=`, which also matches pods without the label.
 """
 _CACHE_SECONDS = 30.0
-_Answer = TypeVar("_Answer")
 
 
 class Kube(KubeApi):
@@ -91,7 +90,7 @@ class _CachingKube(Kube):
     def all(self, resource: str, labels: str = "", fields: str = "") -> list[Object]:
         return self._reuse((resource, labels, fields), partial(super().all, resource, labels, fields))
 
-    def _reuse(self, key: tuple[str, ...], read: Callable[[], _Answer]) -> _Answer:
+    def _reuse[Answer](self, key: tuple[str, ...], read: Callable[[], Answer]) -> Answer:
         if self.only is not None and key not in self.only:
             return read()
         with self._lock:
@@ -100,7 +99,7 @@ class _CachingKube(Kube):
             if key not in self._answers:
                 fresh = read()
                 self._answers[key] = (polling.now() + _CACHE_SECONDS, fresh)
-            answer: _Answer = self._answers[key][1]
+            answer: Answer = self._answers[key][1]
             return answer
 
 

@@ -128,7 +128,7 @@ def last_move(cluster: Cluster) -> Move | None:
     """Return a cluster's move, even if it has ended."""
     try:
         move = Move(**json.loads(cluster.annotations[ANNOTATION]))
-    except (KeyError, ValueError, TypeError):
+    except KeyError, ValueError, TypeError:
         return None
     return move if move.uid == cluster.uid else None
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, replace
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import click
 
@@ -61,9 +61,6 @@ def accepted_findings(accept: str | None, acceptable: Collection[str]) -> list[s
     return names
 
 
-Function = TypeVar("Function", bound=Callable[..., object])
-
-
 class Obstacle(Protocol):
     """A finding that stops a change unless its name is in the `accept` parameter."""
 
@@ -75,7 +72,9 @@ class Obstacle(Protocol):
     def means(self) -> str: ...
 
 
-def findings_option(kind: Text, acceptable: Collection[str]) -> Callable[[Function], Function]:
+def findings_option[Function: Callable[..., object]](
+    kind: Text, acceptable: Collection[str]
+) -> Callable[[Function], Function]:
     """Declare `--accept`, which takes the names of findings."""
     return option(
         "--accept",
@@ -86,7 +85,9 @@ def findings_option(kind: Text, acceptable: Collection[str]) -> Callable[[Functi
     )
 
 
-def member_timeout_option(action: str = "shut down, start and catch up") -> Callable[[Function], Function]:
+def member_timeout_option[Function: Callable[..., object]](
+    action: str = "shut down, start and catch up",
+) -> Callable[[Function], Function]:
     """Declare `--member-timeout-seconds` for a runbook that restarts servers."""
     return option(
         "--member-timeout-seconds",

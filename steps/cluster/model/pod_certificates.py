@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
-from typing import TypeVar
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
@@ -41,7 +40,6 @@ from steps.cluster.model.client import CLUSTER_LABEL, Kube
 from steps.core import polling
 from steps.core.errors import StepError
 
-T = TypeVar("T")
 _PORTS = {"mysqld": (SERVER_PORT,), "mysqlrouter": (ROUTER_RW_PORT, ROUTER_RO_PORT)}
 """The ports that show a pod's certificate, by its component. A Router closes a port that has no destination."""
 _MAX_FAILURES = 2
@@ -96,7 +94,7 @@ class PodCertificates:
         if peer.fingerprint not in self._known.fingerprints:
             raise UnknownCertificate(peer)
 
-    def connect(self, host: str, port: int, attempt: Callable[[], T]) -> T:
+    def connect[T](self, host: str, port: int, attempt: Callable[[], T]) -> T:
         """Open a connection. If its certificate is unknown, look it up and connect again.
 
         The first connection is closed meanwhile, because it may hold the last slot of a full server. A failed lookup is

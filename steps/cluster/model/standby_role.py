@@ -130,7 +130,7 @@ def role_of(cluster: Cluster) -> Role:
         role = Role(**json.loads(text))
         Phase(role.phase)
         GtidSet.parse(str(role.skipped))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return Role(uid=uid, phase=Phase.UNKNOWN)
     return role if role.uid == uid else Role(uid=uid)
 

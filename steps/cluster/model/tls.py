@@ -7,7 +7,6 @@ import ssl
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from steps.clients.kube.bodies import decode_secret
 from steps.clients.mysql.tls import AnyCertificate, Peer, Trust, read_authority, rejection, verifying_context
@@ -16,7 +15,6 @@ from steps.cluster.model.pod_certificates import PodCertificates
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused
 
-T = TypeVar("T")
 CA_KEYS = ("ca.pem", "ca.crt")
 """Keys of the CA Secret, in the order in which the operator tries them."""
 
@@ -84,7 +82,7 @@ class ClusterTrust(Trust):
             return self.authority.advice
         return f"If that is a pod of {self.cluster}, turn on TLS there. Otherwise another program has the address."
 
-    def connect(self, host: str, port: int, attempt: Callable[[], T]) -> T:
+    def connect[T](self, host: str, port: int, attempt: Callable[[], T]) -> T:
         return self.pods.connect(host, port, attempt)
 
     def reading_ahead(self) -> AbstractContextManager[object]:

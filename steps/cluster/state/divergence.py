@@ -7,7 +7,6 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from functools import reduce
-from typing import TypeVar
 
 from steps.clients.kube.api import Object
 from steps.clients.mysql.binlog.recent_commits import Commit, read_recent_commits
@@ -19,7 +18,6 @@ from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.text import counted_or_no
 
-T = TypeVar("T")
 Evidence = Mapping[tuple[str, str], tuple[int, int]]
 
 
@@ -179,7 +177,7 @@ def _by_value(values: Mapping[str, str]) -> str:
     return "; ".join(f"{' and '.join(names)}: {value}" for value, names in pods.items())
 
 
-def _on_each(members: Sequence[Member], read: Callable[[Member], T], errors: dict[str, str]) -> dict[str, T]:
+def _on_each[T](members: Sequence[Member], read: Callable[[Member], T], errors: dict[str, str]) -> dict[str, T]:
     """Read all members concurrently; return the results by pod, and add failures to `errors`."""
     with ThreadPoolExecutor(max_workers=max(1, len(members))) as pool:
         futures = {member.pod: pool.submit(read, member) for member in members}

@@ -57,7 +57,7 @@ def router_login(kube: Kube, cluster: str, root: Credentials) -> Credentials | N
     try:
         secret = kube.secret(router_secret(cluster))
         return replace(root, user=secret[ROUTER_KEYS[0]], password=secret[ROUTER_KEYS[1]], waits_if_full=False)
-    except (StepError, KeyError):
+    except StepError, KeyError:
         return None
 
 

@@ -321,7 +321,7 @@ class DifferentRows:
     def of(cls, cluster: Cluster) -> DifferentRows:
         try:
             return cls(**json.loads(cluster.annotations.get(DIFFERENT_ROWS, "{}")))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             return cls()
 
     def mark(self, topology: Topology) -> Topology:

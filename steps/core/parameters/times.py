@@ -193,7 +193,7 @@ def _missing_zone(local: datetime) -> InvalidTime:
     written = local.isoformat()
     try:
         here = local.astimezone()
-    except (ValueError, OverflowError):  # `astimezone` fails for years at the limits of `datetime`.
+    except ValueError, OverflowError:  # `astimezone` fails for years at the limits of `datetime`.
         here = local.replace(tzinfo=UTC)
     suggestion = here.isoformat() if here.utcoffset() else f"{written}+HH:MM"
     return InvalidTime(f"has no time zone. Use {written}Z for UTC, or {suggestion} for your local time.")

@@ -127,7 +127,7 @@ class Freeze(Fault):
         try:
             process = ServerProcess(int(previous_state["process"]["pid"]), int(previous_state["process"]["started"]))
             pod, uid, container = (str(previous_state[key]) for key in ("primary", "uid", "container"))
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             return []  # The cluster lock records no frozen process, so there is nothing to resume.
         return _resume(context, pod, uid, container, process)
 

@@ -175,7 +175,7 @@ def policy(context: FaultContext, pod: str) -> Object:
     try:
         if owner := owner_of(context.kube, context.run):
             metadata["ownerReferences"] = [owner]
-    except (Forbidden, NotFound):
+    except Forbidden, NotFound:
         pass  # Omit the owner reference. The undo step or the `reap` workflow normally deletes the policy anyway.
     selector = {"matchLabels": {POD_LABEL: pod}}
     return {

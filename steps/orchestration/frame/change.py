@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from steps.orchestration.frame.definition import ChangeDefinition, Options, Outputs
-from steps.orchestration.frame.plan import Decision, Found
-from steps.orchestration.frame.runner import PreflightOutputs, Runner
+from steps.core.declare import TargetOptions
+from steps.orchestration.frame.definition import ChangeDefinition
+from steps.orchestration.frame.plan import Decision
+from steps.orchestration.frame.runner import Runner
 
 
-class Change(ChangeDefinition[Options, Outputs, Found]):
+class Change[Options: TargetOptions, Outputs, Found](ChangeDefinition[Options, Outputs, Found]):
     """One attempt to change a cluster. A subclass supplies `plan`, `apply`, `verify` and `outputs`.
 
     `ChangeDefinition` describes these and the other methods that a runbook can override.
@@ -19,7 +20,7 @@ class Change(ChangeDefinition[Options, Outputs, Found]):
         """Plan the change, and make it unless the run is dry, refused or waits for approval."""
         return Runner(self).run()
 
-    def preflight(self, outputs: Callable[[Decision[Found]], PreflightOutputs]) -> PreflightOutputs:
+    def preflight[PreflightOutputs](self, outputs: Callable[[Decision[Found]], PreflightOutputs]) -> PreflightOutputs:
         """Only plan, in the step that precedes a runbook's own approval. A later step calls `run`.
 
         Args:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import cached_property
 from pkgutil import resolve_name
-from typing import ClassVar, Generic, TypeVar
+from typing import ClassVar
 
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks import journal
@@ -33,17 +33,14 @@ from steps.core.termination import stop_on_sigterm
 from steps.core.text import DRY_RUN_REFUSED, numbered
 from steps.orchestration.auto_repair.permission import automatic_refusals
 from steps.orchestration.frame.earlier import EarlierAttempts
-from steps.orchestration.frame.plan import Found, Plan
-
-Options = TypeVar("Options", bound=TargetOptions)
-Outputs = TypeVar("Outputs")
+from steps.orchestration.frame.plan import Plan
 
 FAILURE = "failure"
 """Key in the lock's state for the error that started a rollback. A retry then continues the rollback."""
 REFUSED = "The run was refused, and nothing was changed:"
 
 
-class ChangeDefinition(ABC, Generic[Options, Outputs, Found]):
+class ChangeDefinition[Options: TargetOptions, Outputs, Found](ABC):
     """One attempt to change a cluster. A subclass supplies `plan`, `apply`, `verify` and `outputs`.
 
     The last three get the plan's `found`. Attributes of a subclass hold only the progress of `apply`.
@@ -120,7 +117,7 @@ class ChangeDefinition(ABC, Generic[Options, Outputs, Found]):
         """Return the refusals that apply unless the run is resumed."""
         return self.lock_refusals(found)
 
-    def note_plan(self, plan: Plan[Found]) -> None:
+    def note_plan(self, plan: Plan[Found]) -> None:  # noqa: B027
         """Take note of the runbook's plan, before the frame reviews it."""
 
     def switch_rules(self) -> SwitchRules | None:
@@ -140,7 +137,7 @@ class ChangeDefinition(ABC, Generic[Options, Outputs, Found]):
         """Return a context that surrounds `apply`, `verify` and a rollback. `MeasuredChange` runs its clients in it."""
         return nullcontext()
 
-    def conclude(self, found: Found) -> None:
+    def conclude(self, found: Found) -> None:  # noqa: B027
         """Finish a verified change while the lock is held. An error from here does not cause a rollback."""
 
     def may_have_changed(self) -> bool:

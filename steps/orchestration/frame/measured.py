@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.operations.switching.rules import LONG_PAUSE_SECONDS
 from steps.cluster.state.primary import primary_session
+from steps.core.declare import TargetOptions
 from steps.core.errors import StepError, Temporary, VerdictFail
 from steps.core.text import counted
 from steps.core.threads import start_daemon
@@ -22,8 +23,7 @@ from steps.drills.workload.measure import (
 )
 from steps.drills.workload.verification import clear_unless_diverged
 from steps.orchestration.frame.change import Change
-from steps.orchestration.frame.definition import Options, Outputs
-from steps.orchestration.frame.plan import Found, Plan
+from steps.orchestration.frame.plan import Plan
 from steps.orchestration.measured import ROUTERS, SWITCH, MeasuredRun
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ _SAMPLE_SECONDS = 0.1
 _PHASE_NAMES = {SWITCH: "the switch of the primary", ROUTERS: "the replacement of the Routers", "start": "the change"}
 
 
-class MeasuredChange(Change[Options, Outputs, Found], MeasuredRun):
+class MeasuredChange[Options: TargetOptions, Outputs, Found](Change[Options, Outputs, Found], MeasuredRun):
     """A change with the option `measure`, and optionally `app_url` and `app_verify_tls`.
 
     The step fails with the verdict FAIL if an acknowledged write is missing on a member.

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 from steps.core.advice import Advice, Risk
 from steps.core.blocker import Blocker, Refusal, as_blockers
 from steps.core.text import numbered, wrapped
 
-Found = TypeVar("Found")
-
 
 @dataclass(kw_only=True)
-class Plan(Generic[Found]):
+class Plan[Found]:
     """The result of :meth:`Change.plan`.
 
     Attributes:
@@ -85,7 +83,7 @@ class Plan(Generic[Found]):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Decision(Generic[Found]):
+class Decision[Found]:
     """The result of :meth:`Change.preflight`: whether the run continues, and the plan or the refusal as text."""
 
     text: str

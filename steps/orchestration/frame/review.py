@@ -16,12 +16,12 @@ from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.runbook import declarations
 from steps.orchestration.frame.definition import ChangeDefinition
-from steps.orchestration.frame.plan import Found, Plan
+from steps.orchestration.frame.plan import Plan
 
-_Change = ChangeDefinition[Any, Any, Found]
+type _Change[Found] = ChangeDefinition[Any, Any, Found]
 
 
-def reviewed_plan(change: _Change[Found]) -> Plan[Found]:
+def reviewed_plan[Found](change: _Change[Found]) -> Plan[Found]:
     """Make the runbook's plan, and return it with only the refusals that are not accepted."""
     change.switch_rules()  # An invalid parameter must also fail a run that needs no switch.
     plan = change.plan()
@@ -39,7 +39,7 @@ def reviewed_plan(change: _Change[Found]) -> Plan[Found]:
     return plan
 
 
-def _reviewed_for_start(change: _Change[Found], plan: Plan[Found]) -> Plan[Found]:
+def _reviewed_for_start[Found](change: _Change[Found], plan: Plan[Found]) -> Plan[Found]:
     plan = plan.with_refusals(change.start_refusals(plan.found))
     if plan.nothing_to_do:
         return plan
@@ -51,7 +51,7 @@ def _reviewed_for_start(change: _Change[Found], plan: Plan[Found]) -> Plan[Found
     return plan if plan.refusals else plan.with_warnings(_primary_state_warnings(change))
 
 
-def _disturbs_move(change: _Change[Found]) -> bool:
+def _disturbs_move[Found](change: _Change[Found]) -> bool:
     """Return whether the planned change must wait for a move from another server. A repair never has to."""
     rules = change.declaration
     if rules.during_move or not (rules.moves_primary or "data" in rules.changes) or not active_move(change.resource):
@@ -59,7 +59,7 @@ def _disturbs_move(change: _Change[Found]) -> bool:
     return not rules.cures or change.snapshot.topology.is_whole
 
 
-def _with_sessions(change: _Change[Found], plan: Plan[Found]) -> Plan[Found]:
+def _with_sessions[Found](change: _Change[Found], plan: Plan[Found]) -> Plan[Found]:
     rules = change.switch_rules()
     review = review_switch(change.snapshot.topology, change.credentials, rules or SwitchRules())
     if not review.refusals:
@@ -69,7 +69,7 @@ def _with_sessions(change: _Change[Found], plan: Plan[Found]) -> Plan[Found]:
     return replace(plan, refusals=list(review.refusals), advice=advice)
 
 
-def _primary_state_warnings(change: _Change[Found]) -> list[str]:
+def _primary_state_warnings[Found](change: _Change[Found]) -> list[str]:
     is_repair = "data" in change.declaration.changes
     if change.declaration.moves_primary and not is_repair:
         with suppress(StepError):  # The runbook's own plan decides whether the members are fit for the change.

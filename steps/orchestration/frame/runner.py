@@ -11,7 +11,7 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, cast
 
 from steps.clients.kube.retry import retry_temporary
 from steps.cluster.locks import cluster_lock
@@ -32,13 +32,11 @@ from steps.core.outputs import PLAN, reporting_unchanged, write_output
 from steps.core.termination import refuse_if_stopped
 from steps.core.text import DRY_RUN
 from steps.orchestration.frame.attempts import resume, store_record
-from steps.orchestration.frame.definition import FAILURE, ChangeDefinition, Outputs
-from steps.orchestration.frame.plan import Decision, Found, Plan
+from steps.orchestration.frame.definition import FAILURE, ChangeDefinition
+from steps.orchestration.frame.plan import Decision, Plan
 from steps.orchestration.frame.result import complete_summary
 from steps.orchestration.frame.review import reviewed_plan
 from steps.orchestration.rollback.custom import with_rollback_mark
-
-PreflightOutputs = TypeVar("PreflightOutputs")
 
 RELEASE_SECONDS = 60.0
 """Time to keep retrying the release of the lock before leaving it to the exit handler."""
@@ -46,7 +44,7 @@ _MAX_PLAN = 10_000
 """Limit on the characters of a plan that are added to the Workflow."""
 
 
-class Runner(Generic[Outputs, Found]):
+class Runner[Outputs, Found]:
     """Runs one attempt of a change."""
 
     def __init__(self, change: ChangeDefinition[Any, Outputs, Found]) -> None:
@@ -77,7 +75,7 @@ class Runner(Generic[Outputs, Found]):
             raise
         return self._outputs_with_history(plan)
 
-    def preflight(self, outputs: Callable[[Decision[Found]], PreflightOutputs]) -> PreflightOutputs:
+    def preflight[PreflightOutputs](self, outputs: Callable[[Decision[Found]], PreflightOutputs]) -> PreflightOutputs:
         change = self._change
         plan = reviewed_plan(change)
         found = plan.found

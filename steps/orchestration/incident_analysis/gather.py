@@ -5,21 +5,18 @@ from __future__ import annotations
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from steps.clients.kube.errors import Forbidden
 from steps.core import polling
 from steps.core.threads import start_daemon
 from steps.orchestration.incident_analysis.evidence import Gap
 
-T = TypeVar("T")
-
 SOURCE_SECONDS = 15.0
 REAPPLY = "Run `tiphys install` again, or apply the manifests, to grant the Role tiphys-incidents."
 
 
 @dataclass(frozen=True)
-class Reading(Generic[T]):
+class Reading[T]:
     """A pending read of one evidence source. The read runs in a background thread."""
 
     source: str
@@ -59,7 +56,7 @@ class Gatherer:
         self.seconds = seconds
         self.gaps: list[Gap] = []
 
-    def start(self, source: str, read: Callable[[], T], *, grant: str = REAPPLY, remedy: str = "") -> Reading[T]:
+    def start[T](self, source: str, read: Callable[[], T], *, grant: str = REAPPLY, remedy: str = "") -> Reading[T]:
         """Start reading a source in a daemon thread.
 
         Args:

@@ -109,7 +109,7 @@ def document(
 
 def without_logs(report: dict[str, Any]) -> dict[str, Any]:
     """Return the report data without the parts that quote logs, statements or errors, which can have row values."""
-    public = report | {part: [] for part in ("evidence", "crash_dumps", "timeline", "sessions")}
+    public: dict[str, Any] = report | {part: [] for part in ("evidence", "crash_dumps", "timeline", "sessions")}
     for part in ("members", "members_at_first"):
         public[part] = [member | {"errors": []} for member in report[part]]
     return public

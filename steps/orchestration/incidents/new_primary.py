@@ -56,7 +56,7 @@ def _report_change(kube: Kube, cluster: Cluster, primary: str) -> str:
     try:
         seen = json.loads(cluster.annotations[SEEN_PRIMARY])
         previous, at, uid, report = str(seen["pod"]), parse_event_time(seen["at"]), seen["uid"], seen["report"]
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return ""
     # Ignore a `SEEN_PRIMARY` annotation that was copied from another cluster. Such a copy has a different UID.
     if previous == primary or at is None or uid != cluster.uid:

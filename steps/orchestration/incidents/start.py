@@ -62,7 +62,7 @@ class Incident:
             values = json.loads(text or "")
             started, latest = (datetime.fromisoformat(values[key]).astimezone(UTC) for key in ("started", "latest"))
             return cls(str(values["run"]), started, latest)
-        except (ValueError, TypeError, KeyError):
+        except ValueError, TypeError, KeyError:
             return cls()
 
     def stored(self) -> str:

@@ -90,7 +90,7 @@ def _with_public_cas(private: str) -> bytes:
     pem = private.encode("ascii", errors="ignore")
     try:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=pem.decode())
-    except (ssl.SSLError, ValueError):
+    except ssl.SSLError, ValueError:
         # A damaged file would also stop the destinations that have a public certificate.
         log("warning-given", message=f"{CA_KEY} in the notification Secret is ignored, because it is not valid PEM.")
         return b""

@@ -10,7 +10,6 @@ import random
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field
 from datetime import datetime, timedelta
-from typing import TypeVar
 
 from steps.clients.kube.errors import Conflict
 from steps.cluster.model.client import Kube
@@ -27,8 +26,6 @@ MAX_SEEN, MAX_CONDITIONS, MAX_QUEUED = 3000, 300, 200
 MAX_BYTES = 800_000
 """Maximum size of the stored state, which must stay below the 1 MiB limit of a ConfigMap."""
 KEEP_QUEUED, KEEP_CONDITIONS = timedelta(days=7), timedelta(days=90)
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -116,7 +113,7 @@ def load(text: str) -> State:
         return State()
 
 
-def update(kube: Kube, now: datetime, change: Callable[[State], T]) -> T:
+def update[T](kube: Kube, now: datetime, change: Callable[[State], T]) -> T:
     """Call `change` on the stored state, save the state, and return the result of the call.
 
     `change` is called again if another pod has written the state in the meantime.

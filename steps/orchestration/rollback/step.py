@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from contextlib import nullcontext
 from pkgutil import resolve_name
-from typing import TypeVar
 
 from steps.clients.kube.errors import Unreachable
 from steps.clients.kube.retry import retry_temporary
@@ -33,8 +32,6 @@ from steps.drills.faults.drain.permissions import CordonNotRemoved
 from steps.drills.faults.rollback import revert_fault
 from steps.drills.workload.verification import clear_unless_diverged
 from steps.orchestration.rollback import custom
-
-T = TypeVar("T")
 
 PRIMARY_TIMEOUT = 60.0
 """Time to wait for a primary before deleting a drill's test rows. The drill may have ended during a failover."""
@@ -147,7 +144,7 @@ def clear_ledger(kube: Kube, cluster: Cluster, runs: Collection[str], *, seconds
     return cleared
 
 
-def on_primary(kube: Kube, cluster: Cluster, action: Callable[[Connection], T], seconds: float) -> T | None:
+def on_primary[T](kube: Kube, cluster: Cluster, action: Callable[[Connection], T], seconds: float) -> T | None:
     """Call `action` with a connection to the primary and return its result. On failure, log the error and return None.
 
     Args:

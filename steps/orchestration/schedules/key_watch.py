@@ -11,7 +11,6 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
-from typing import TypeVar
 
 from steps.backups import encryption
 from steps.backups.key_policy import USED_VARIABLE
@@ -32,7 +31,6 @@ _PARSERS: dict[Callable[[dict[str, str]], object], list[str]] = {
     settings.Settings.read: [each.name for each in settings.VARIABLES],
     encryption.Keyring.read: list(encryption.VARIABLES),
 }
-_Result = TypeVar("_Result")
 
 
 class KeyWatch:
@@ -45,7 +43,7 @@ class KeyWatch:
         self._variables: dict[str, str] = {}
         self._changed: list[str] = []
 
-    def run(self, work: Callable[[], _Result]) -> _Result:
+    def run[Result](self, work: Callable[[], Result]) -> Result:
         """Call `work`, which must raise a StepError soon after there is a `reason_to_stop`."""
         if self._sources is None:
             return work()

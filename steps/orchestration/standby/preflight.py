@@ -20,7 +20,7 @@ class PreflightOutputs(ApprovalOutputs):
     summary: str = parameter("The plan or the result.", is_global=True)
 
     @classmethod
-    def of(cls, decision: Decision[Any]) -> "PreflightOutputs":
+    def of(cls, decision: Decision[Any]) -> PreflightOutputs:
         return cls(decision.go, decision.needs_approval, decision.text)
 
 

@@ -55,7 +55,7 @@ class Record:
         return f"{FOLDER}/{self.history.rpartition('/')[0]}/{name}"
 
     @classmethod
-    def parse(cls, document: Document) -> "Record":
+    def parse(cls, document: Document) -> Record:
         GtidSet.parse(document["gtids"])
         return cls(**{name: value for name, value in document.items() if name != "format"})
 

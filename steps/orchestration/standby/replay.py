@@ -80,7 +80,7 @@ class Replay:
         if is_idle and not query(self._primary.connection, BACKUP_LOCK_SQL):
             self.close()
 
-    def _open(self, position: GtidSet, goal: Goal) -> "_Feed":
+    def _open(self, position: GtidSet, goal: Goal) -> _Feed:
         connection = self._primary.connection
         feed = self._feed = _Feed(self._source, self._primary, position, goal)
         [(version,)] = query(connection, "SELECT @@version")

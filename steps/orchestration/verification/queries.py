@@ -78,7 +78,7 @@ def _parse_entry(entry: Any, written: Any, location: str) -> UserQuery:
 
 def _is_respelled(value: Any, written: Any) -> bool:
     if isinstance(value, list):
-        return any(map(_is_respelled, value, written))
+        return any(map(_is_respelled, value, written, strict=False))
     return str(value) != str(written)
 
 

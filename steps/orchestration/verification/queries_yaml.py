@@ -26,7 +26,7 @@ class _TypedLoader(yaml.SafeLoader):
     def construct_typed(self, node: yaml.ScalarNode) -> Any:
         try:
             return yaml.SafeLoader.yaml_constructors[node.tag](self, node)
-        except (ValueError, KeyError):
+        except ValueError, KeyError:
             return node.value
 
 

@@ -103,7 +103,7 @@ class Archiver:
                     try:
                         self._load()
                         self._follow(*self._choose(), lambda: should_stop() or monitoring.done())
-                    except (DamagedArchive, HistoryForked):
+                    except DamagedArchive, HistoryForked:
                         raise
                     except StepError as error:
                         failures = failures + 1 if self._problem else 1

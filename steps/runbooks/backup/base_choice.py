@@ -65,7 +65,7 @@ class BaseFinder:
             return BaseChoice(reason=f"the base {self._name} was being pruned")
         try:
             base = Base(S3Source(self._bucket, backup_prefix(self._name), self._keyring))
-        except (ObjectNotFound, InvalidDump, DecryptionError):
+        except ObjectNotFound, InvalidDump, DecryptionError:
             return BaseChoice(reason=f"the manifest of the base {self._name} was missing or damaged")
         if missing := missing_object(base.source, base.manifest):
             return BaseChoice(reason=f"the base {self._name} lacked its file {missing.name}")

@@ -267,7 +267,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
         try:
             with session(address, ROUTER_RW_PORT, login, what="the Router") as connection:
                 query(connection, f"USE {quoted(found.database)}")
-        except (Temporary, Refused):
+        except Temporary, Refused:
             raise
         except StepError as error:
             raise StepError(

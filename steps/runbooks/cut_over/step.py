@@ -288,7 +288,7 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
             with open_channel(self.primary, found.move, patience=60) as channel:
                 move = self._close_source(found, channel)
             open_cluster(self.kube, move, self.primary)
-        except (Temporary, SystemExit):
+        except Temporary, SystemExit:
             # Do not leave the applications without writes until a retry or the exit handler starts.
             with suppress(StepError):
                 self.roll_back()

@@ -59,7 +59,7 @@ def lost_files(sides: Sides, backup: Backup, sizes: Mapping[str, int]) -> list[s
         return []
     try:
         files = Manifest.parse(sides.mirror.get(folder + MANIFEST), physical=True).files
-    except (InvalidDump, ObjectNotFound):
+    except InvalidDump, ObjectNotFound:
         return [MANIFEST]
     return [name for name, file in files.items() if sizes.get(folder + name) != file.size]
 

@@ -88,7 +88,7 @@ class BinlogCopy:
             copy.advance(status, backups)
         except Temporary:
             raise
-        except (StepError, TypeError):
+        except StepError, TypeError:
             return False  # The full pass distinguishes damage from pruning, and reports it.
         return True
 

@@ -66,7 +66,7 @@ class HistoryCopy:
                 self._copy_extent(extent, backups)
                 self.original = extent
                 return
-            except (DamagedArchive, ObjectNotFound):
+            except DamagedArchive, ObjectNotFound:
                 was_pruned_meanwhile = source.start().piece > extent.first.number
                 if not was_pruned_meanwhile:
                     raise
@@ -188,7 +188,7 @@ class HistoryCopy:
         self.parts[-1] = replace(part, status=status)
 
 
-def _pieces_from(extent: Extent, first: int) -> Generator[Fetched | DamagedArchive, None, None]:
+def _pieces_from(extent: Extent, first: int) -> Generator[Fetched | DamagedArchive]:
     can_be_bundled = (first + 1) % BUNDLE_PIECES == 0
     if first == extent.last.number and not can_be_bundled:
         yield Fetched(extent.last)

@@ -221,7 +221,7 @@ class ForcedPromotion(Promotion):
             ):
                 self.reach(replay, self._goal(source, replay.position())[0])
                 demotion = find_demotion(source, role)
-        except (Temporary, _BadTarget):
+        except Temporary, _BadTarget:
             raise
         except StepError as error:
             accept = self.options.also_accepting(NO_REPLAY)

@@ -101,7 +101,7 @@ def _parse_parameters(text: str) -> dict[str, str] | None:
     """Convert JSON parameters to the strings that a Sensor passes to a run. Return None if `text` is not an object."""
     try:
         values = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return {str(name): _parameter_value(value) for name, value in values.items()} if isinstance(values, dict) else None
 

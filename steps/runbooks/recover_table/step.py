@@ -272,7 +272,7 @@ def _find_plan(
     cluster, location = options.cluster, options.location(kube.namespace)
     try:
         plan = find_plan(bucket, backup, cluster, location.namespace, target, kube, location=location)
-    except (Temporary, NotArchivedYet, UncertainTime):
+    except Temporary, NotArchivedYet, UncertainTime:
         raise
     except StepError:
         backups = [item for item in finished_backups(bucket) if backup == item.name or item.cluster == cluster]

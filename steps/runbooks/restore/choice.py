@@ -6,7 +6,6 @@ import os
 from collections.abc import Callable, Collection
 from dataclasses import fields
 from functools import cached_property
-from typing import Generic, TypeVar
 
 from steps.backups.binlogs.recovery_plan import RecoveryPlan, RecoveryTarget
 from steps.backups.catalog.foreign_dumps import is_foreign
@@ -29,10 +28,8 @@ from steps.runbooks.restore import request
 from steps.runbooks.restore.lineage import describe_unreplayed, find_entry, find_lineage
 from steps.runbooks.restore.options import BackupSelection, NewClusterOptions
 
-Options = TypeVar("Options", bound=BackupSelection)
 
-
-class BackupChoice(Generic[Options]):
+class BackupChoice[Options: BackupSelection]:
     """One attempt of a step that chooses a backup.
 
     Attributes:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from steps.backups.binlogs.archive.documents import DamagedArchive, iso
 from steps.backups.binlogs.archive.history_choice import choose_history
@@ -29,8 +28,6 @@ from steps.runbooks.restore.options import BackupSelection
 SUCCEEDS_ANNOTATION = "tiphys.dev/succeeds"
 """InnoDBCluster annotation with the name of the lost cluster that this one replaces."""
 
-Options = TypeVar("Options", bound=BackupSelection)
-
 
 @dataclass(frozen=True, kw_only=True)
 class Lineage:
@@ -45,7 +42,7 @@ class Lineage:
     until: str | None = None
     like: str | None = None
 
-    def complete(self, options: Options) -> Options:
+    def complete[Options: BackupSelection](self, options: Options) -> Options:
         """Return the options with the defaults of this role."""
         until = options.until or self.until
         return replace(options, role=self.role.as_parameter, until=until, like=options.like or self.like)

@@ -205,7 +205,7 @@ def _is_readable_by_name(bucket: Bucket, name: str) -> bool:
 def _is_partial(bucket: Bucket, name: str) -> bool:
     try:
         return bool(parse_backup(name, read_head(bucket, name)).selection)
-    except (ObjectNotFound, InvalidDump):
+    except ObjectNotFound, InvalidDump:
         # The dump was made by another tool or is damaged. A later check reports any damage.
         return False
 

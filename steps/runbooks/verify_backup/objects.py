@@ -70,7 +70,7 @@ def _with_base(own: ObjectsResult, bucket: Bucket, base: BaseReference, request:
     folder = backup_prefix(base.name)
     try:
         manifest = Manifest.parse(bucket.get(folder + MANIFEST), physical=True)
-    except (ObjectNotFound, InvalidDump):
+    except ObjectNotFound, InvalidDump:
         manifest = None
     if manifest is None or not base.matches(manifest.encryption):
         return replace(own, damaged=(*own.damaged, Damage(f"the base {base.name}", "is missing, damaged or replaced")))

@@ -7,7 +7,7 @@ import os
 from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from steps.backups.catalog import leases
 from steps.backups.catalog.verifications import VERIFICATIONS
@@ -46,7 +46,6 @@ from steps.runbooks.verify_backup.step import RPO_HELP
 
 HTML, JSON, XML = "report.html", "report.json", "report.xml"
 RECORDS = (ORDER, OBJECTS, SCRATCH, RESTORATION, CHECKS, REPLAY)
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -127,7 +126,7 @@ def late_report(bucket: Bucket, place: str, folder: Path, *, stopped: bool) -> V
 def read_result(bucket: Bucket, place: str, *, stopped: bool) -> Result | None:
     """Compute a run's verdict from its records in S3. Return None if the verification request was never written."""
 
-    def record(kind: type[T], name: str) -> T | None:
+    def record[T](kind: type[T], name: str) -> T | None:
         content = _own_file(bucket, place, name)
         return None if content is None else parse_record(kind, content, name)
 

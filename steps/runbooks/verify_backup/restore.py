@@ -50,7 +50,7 @@ def verify_restore(namespace: str, order: Path) -> VerifyRestoreOutputs:
         with watching_server(kube, request, request.started_at):
             resumed = _has_begun(kube, request)
             rows = provide_server(kube, request)
-    except (Temporary, VerdictInvalid):
+    except Temporary, VerdictInvalid:
         raise  # Do not blame the backup for an outage of S3 or the server. A retry resumes the restore.
     except StepError as error:
         failure, refused = str(error), isinstance(error, (Refused, BadParameters, Forbidden, NotStarted))

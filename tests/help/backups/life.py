@@ -56,7 +56,7 @@ class Taken:
     gtids: GtidSet
     key: str
     reference: BaseReference
-    base: "Taken | None" = None
+    base: Taken | None = None
     has_failed: bool = False
 
 

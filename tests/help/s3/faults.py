@@ -122,7 +122,7 @@ class Proxy:
         try:
             while await self._handle_request(reader, writer):
                 pass
-        except (OSError, asyncio.IncompleteReadError, asyncio.CancelledError):
+        except OSError, asyncio.IncompleteReadError, asyncio.CancelledError:
             pass
         finally:
             self._tasks.discard(task)

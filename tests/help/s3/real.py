@@ -48,7 +48,7 @@ def own_s3(folder: Path, network: int) -> Iterator[tuple[Bucket, Credentials]]:
             try:
                 list_bucket(credentials)
                 break
-            except (BotoCoreError, ClientError):
+            except BotoCoreError, ClientError:
                 assert process.poll() is None, "versitygw exited"
                 time.sleep(0.1)
         client = credentials.client()

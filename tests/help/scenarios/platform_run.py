@@ -147,7 +147,7 @@ class Platform:
         result = self.tiphys(*command, *options, "-o", "json")
         try:
             return str(json.loads(result.stdout)["metadata"]["name"])
-        except (ValueError, KeyError):
+        except ValueError, KeyError:
             raise AssertionError(
                 f"tiphys {shlex.join(command)} printed no Workflow: {result.stdout}\n{result.stderr}"
             ) from None

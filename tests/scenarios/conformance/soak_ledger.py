@@ -116,7 +116,7 @@ class Ledger(ShopClients):
 
     def wait_for_writes(self):
         before = list(self.acknowledged)
-        wait_for(lambda: all(map(int.__lt__, before, self.acknowledged)), f"writes to {self.cluster}")
+        wait_for(lambda: all(map(int.__lt__, before, self.acknowledged, strict=True)), f"writes to {self.cluster}")
 
     def _changes(self, client):
         migrated = time.monotonic()

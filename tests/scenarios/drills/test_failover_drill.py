@@ -261,9 +261,9 @@ def test_row_missing_on_a_secondary_is_reported_as_divergence_and_kept(platform:
         assert report["verdict"] == "FAIL" and report["sentence"].startswith("The members have diverged")
         assert [write["missing_on"] for write in report["diverged"]] == [[secondary.pod]]
         platform.run_schedule("reap")
-        for template, phase in (("check-cluster", "Failed"), ("backup", "Succeeded")):
+        for template, expected in (("check-cluster", "Failed"), ("backup", "Succeeded")):
             done = platform.run(template, cluster=cluster)
-            assert done.phase == phase and f"different test rows of run {name}" in platform.logs(done)
+            assert done.phase == expected and f"different test rows of run {name}" in platform.logs(done)
         platform.succeeds("backup", cluster=cluster, allow_diverged="true", server=secondary.pod)
         assert topology(platform, cluster).is_whole
     finally:

@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from http import HTTPStatus
 from pathlib import Path
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any
 
 import aiohttp
 
@@ -32,8 +32,6 @@ CONNECT_SECONDS = 10.0
 
 TRIES = 10
 PAUSE_SECONDS = 0.01
-
-T = TypeVar("T")
 
 
 class Kube:
@@ -348,7 +346,7 @@ def _query(**values: str | None) -> dict[str, str]:
     return {key: value for key, value in values.items() if value is not None}
 
 
-async def retry_on_conflict(change: Callable[[], Awaitable[T]]) -> T:
+async def retry_on_conflict[T](change: Callable[[], Awaitable[T]]) -> T:
     """Call `change`, retrying if another client modifies the object between the read and the write.
 
     The official Kubernetes package has an equivalent helper, but importing that helper loads the package's whole async

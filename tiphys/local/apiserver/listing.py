@@ -119,7 +119,7 @@ async def watch(request: web.Request, target: RequestTarget, store: Store, hub: 
             await _write(response, line("ERROR", dump(status_of(too_slow))))
         with suppress(ConnectionError):
             await response.write_eof()
-    except (ConnectionError, TimeoutError):
+    except ConnectionError, TimeoutError:
         pass  # The client disconnected or stopped reading. It can start a new watch.
     finally:
         hub.end(subscription)

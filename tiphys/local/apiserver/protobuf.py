@@ -164,7 +164,7 @@ def _has_content(value: Any) -> bool:
         return value != 0
     try:
         return any(_has_content(inner) for _, _, inner in _fields(value))
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         return True
 
 

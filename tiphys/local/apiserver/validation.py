@@ -215,7 +215,7 @@ def _secret(obj: dict[str, Any]) -> list[Cause]:
         # Never include a Secret's value in an error message, because it may be a password.
         try:
             size += len(base64.b64decode(value or "", validate=True))
-        except (binascii.Error, ValueError, TypeError):
+        except binascii.Error, ValueError, TypeError:
             causes.append(bad(f"data[{key}]", "<hidden>", "must be base64-encoded; use stringData for plain text"))
     if size > _OBJECT_LIMIT:
         causes.append(Cause("data", "FieldValueTooLong", f"Too long: may not be more than {_OBJECT_LIMIT} bytes"))

@@ -59,7 +59,7 @@ class Caches:
         meta = obj["metadata"]
         try:
             await self.kube.delete(resource, meta["name"], meta["namespace"], uid=meta["uid"])
-        except (NotFound, Conflict):
+        except NotFound, Conflict:
             return False
         return True
 

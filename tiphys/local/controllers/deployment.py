@@ -211,7 +211,7 @@ class DeploymentController(ResourceController):
             patch = {"metadata": version, "spec": {"replicas": count}}
             try:
                 await self._caches.kube.patch("replicasets", name, patch, item["metadata"]["namespace"])
-            except (Conflict, NotFound):
+            except Conflict, NotFound:
                 continue
             message = (
                 f"Scaled {'up' if count > int(item['spec']['replicas']) else 'down'} replica set {name} to {count}"

@@ -113,7 +113,7 @@ class EndpointsController(ResourceController):
                 await kube.create("endpoints", endpoints)
             elif (current.get("subsets") or []) != desired:
                 await kube.replace("endpoints", {**current, "subsets": desired})
-        except (AlreadyExists, Conflict, NotFound):
+        except AlreadyExists, Conflict, NotFound:
             return  # The cache is stale. The next watch event will requeue this Service.
 
 

@@ -109,7 +109,7 @@ class Scheduler:
         try:
             updated = {**pod, "status": {**status, "conditions": conditions}}
             await self._caches.kube.replace("pods", updated, subresource="status")
-        except (Conflict, NotFound):
+        except Conflict, NotFound:
             return  # The cache is stale. The next watch event will requeue this pod.
         self._record_event(pod, "FailedScheduling", message, "Warning")
 

@@ -258,7 +258,7 @@ class Engine:
             return (end - now).total_seconds()
         try:
             await self.kube.delete("workflows", meta["name"], meta["namespace"], uid=meta["uid"])
-        except (NotFound, Conflict):
+        except NotFound, Conflict:
             return None
         return None
 

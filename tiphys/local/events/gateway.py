@@ -60,7 +60,7 @@ class Gateway:
             return web.json_response(await self._respond(request))
         except HttpProblem as problem:
             return web.json_response(problem.fields, status=problem.status, headers=problem.headers)
-        except (asyncio.CancelledError, ConnectionError):
+        except asyncio.CancelledError, ConnectionError:
             raise
         except Exception:
             log.exception("request-failed", extra={"path": request.path})

@@ -182,7 +182,7 @@ class Directory:
         secret = await self._find(self._secrets, "secrets", endpoint.namespace, name)
         try:
             return base64.b64decode((secret or {}).get("data", {})[key], validate=True) or None
-        except (KeyError, binascii.Error):
+        except KeyError, binascii.Error:
             return None
 
     async def template(self, namespace: str, name: str) -> Object | None:

@@ -34,7 +34,7 @@ class Addresses:
         self._owners: dict[str, str] = {}
         try:
             self._last: dict[str, int] = json.loads(self._file.read_text())
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             self._last = {}
 
     def claim(self, address: str, uid: str) -> bool:

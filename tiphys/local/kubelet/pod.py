@@ -207,7 +207,7 @@ class PodWorker:
             except NotFound:
                 self._fetched.pop(reference, None)
                 return None
-            except (Unreachable, TimeoutError):
+            except Unreachable, TimeoutError:
                 if cached is None:
                     raise
                 # Use the cached ConfigMap or Secret, so that containers can restart during an API server outage.

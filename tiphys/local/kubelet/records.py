@@ -34,7 +34,7 @@ class PodRecord:
         path = folder / FILE
         try:
             return cls(path, json.loads(path.read_text()))
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             meta = pod["metadata"]
             values = {"namespace": meta["namespace"], "name": meta["name"], "start_time": time.time()}
             return cls(path, values)

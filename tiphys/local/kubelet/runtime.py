@@ -118,7 +118,7 @@ class ContainerProcess:
         try:
             recorded, line = Path(f"{base}.shim").read_text().splitlines()
             shim, stat = int(line.split(maxsplit=1)[0]), parse_stat(line)
-        except (FileNotFoundError, ValueError, IndexError):
+        except FileNotFoundError, ValueError, IndexError:
             return None
         if recorded != container_id or not is_running(shim, stat.started):
             return None

@@ -55,7 +55,7 @@ def sockets(pid: int) -> dict[int, int]:
                 target = os.readlink(f"{folder}/{name}")
                 if target.startswith("socket:["):
                     found[int(target[8:-1])] = int(name)
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return {}
     except PermissionError as error:
         raise CannotPartitionError(NO_PERMISSION.format(error=error)) from error

@@ -76,7 +76,7 @@ async def _api_is_ready(settings: Settings, kube: Kube, table: list[Socket]) -> 
     try:
         await kube.wait_ready(0.0)
         return True
-    except (ApiError, OSError):
+    except ApiError, OSError:
         return False
 
 

@@ -79,7 +79,7 @@ class Record:
             values = json.loads(_file(home).read_text())
             parts = {name: PartState(**state) for name, state in values.pop("parts").items()}
             return cls(**values, parts=parts)
-        except (FileNotFoundError, ValueError, TypeError, KeyError):
+        except FileNotFoundError, ValueError, TypeError, KeyError:
             return cls()
 
 
@@ -147,5 +147,5 @@ def read_format(home: Path) -> tuple[int, str]:
         return int(values["format"]), str(values["version"])
     except FileNotFoundError:
         return STATE_FORMAT, tool_version()
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return 0, "unknown"

@@ -150,7 +150,7 @@ def _log_message(lines: list[str]) -> str:
     try:
         fields = json.loads(line)
         return str(fields.get("text") or fields["event"])
-    except (ValueError, KeyError, AttributeError):
+    except ValueError, KeyError, AttributeError:
         return line
 
 

@@ -132,7 +132,7 @@ async def active_runs(settings: Settings, seconds: float = 3.0) -> list[str]:
     try:
         async with asyncio.timeout(seconds), Kube.from_home(settings.home) as kube:
             return interrupted(await kube.list("workflows"))
-    except (ApiError, TimeoutError, OSError):
+    except ApiError, TimeoutError, OSError:
         return []
 
 

@@ -65,7 +65,7 @@ def main_process(home: Path, uid: str, container: str) -> int | None:
     base = home / "pods" / uid / container
     try:
         shim = int(Path(f"{base}.shim").read_text().splitlines()[1].split(maxsplit=1)[0])
-    except (FileNotFoundError, ValueError, IndexError):
+    except FileNotFoundError, ValueError, IndexError:
         return None
     return main_pid(base, shim)
 
@@ -79,7 +79,7 @@ def main_pid(base: Path, shim: int) -> int | None:
     try:
         text = Path(f"{base}.pid").read_text()
         pid = int(text) if text.endswith("\n") else 0  # A PID file without a trailing newline is still being written.
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return None
     stat = read_stat(pid) if pid > 1 else None
     return pid if stat is not None and stat.alive and stat.parent == shim else None

@@ -150,7 +150,7 @@ def send(process: Process, number: signal.Signals) -> None:
         # Open the pidfd before checking the process's identity, so that PID reuse cannot redirect the signal.
         if is_alive(process):
             pidfd_send_signal(handle, number)
-    except (ProcessLookupError, PermissionError):
+    except ProcessLookupError, PermissionError:
         pass
     finally:
         os.close(handle)

@@ -47,7 +47,7 @@ def find_versitygw() -> Program | None:
 def _version(path: str) -> str:
     try:
         output = subprocess.run([path, "--version"], capture_output=True, text=True, timeout=10).stdout
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return "unknown"
     match = re.search(r"Version\s*:\s*(\S+)", output)
     return match[1] if match else "unknown"

@@ -52,7 +52,7 @@ class State:
             values = json.loads(_file(home).read_text())
             pid, ticks = values.pop("writer")
             state = cls(**values)
-        except (FileNotFoundError, ValueError, TypeError, KeyError):
+        except FileNotFoundError, ValueError, TypeError, KeyError:
             return cls("stopped")
         writer = read(pid)
         if state.phase != "failed" and (writer is None or writer.ticks != ticks):

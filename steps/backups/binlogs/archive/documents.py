@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Any, TypeVar
+from typing import Any
 
 from steps.backups.encryption import PLAIN, fingerprint_in
 from steps.clients.mysql.gtid import GtidSet
@@ -15,7 +15,6 @@ from steps.core.errors import StepError
 FORMAT = 1
 FOLDER = "binlogs"
 Document = dict[str, Any]
-T = TypeVar("T")
 _HISTORY_TEXTS = ("namespace", "cluster", "id", "group", "administrator", "parent")
 
 
@@ -36,7 +35,7 @@ def encode(document: Document) -> bytes:
     return json.dumps({"format": FORMAT, **document}, indent=1).encode()
 
 
-def decode(key: str, content: bytes, parse: Callable[[Document], T]) -> T:
+def decode[T](key: str, content: bytes, parse: Callable[[Document], T]) -> T:
     """Deserialize a stored document with `parse`.
 
     Raises:

@@ -31,7 +31,6 @@ from steps.backups.binlogs.archive.documents import (
     MissingManifest,
     Piece,
     Status,
-    T,
     decode,
     encode,
     iso,
@@ -338,7 +337,7 @@ def piece_number(key: str) -> int:
     return int(folder) * _PIECES_PER_FOLDER + int(name[:3])
 
 
-def _read(bucket: Bucket, key: str, parse: Callable[[Document], T]) -> T:
+def _read[T](bucket: Bucket, key: str, parse: Callable[[Document], T]) -> T:
     try:
         return decode(key, bucket.get(key), parse)
     except ObjectArchived as error:

@@ -22,7 +22,7 @@ _BUNDLES_AHEAD = 4
 
 def open_pieces(
     archive: Archive, numbers: range, wanted: GtidSet, keyring: Keyring | None
-) -> Generator[tuple[Piece, Scanner], None, None]:
+) -> Generator[tuple[Piece, Scanner]]:
     """Yield each binlog piece in `numbers` that contains a transaction of `wanted`, in order, with a reader.
 
     A reader is valid until the next item, and yields all transactions of its piece, including unwanted ones. If you do
@@ -51,7 +51,7 @@ def open_pieces(
 
 def fetch_pieces(
     archive: Archive, numbers: range, needs_file: Callable[[Piece], bool]
-) -> Generator[Fetched | DamagedArchive, None, None]:
+) -> Generator[Fetched | DamagedArchive]:
     """Yield the manifest of each binlog piece in order, or the error if the manifest cannot be read.
 
     The piece's binlog file is included if it was stored in a bundle. Otherwise it is downloaded only if it is small and

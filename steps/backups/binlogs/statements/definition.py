@@ -74,7 +74,7 @@ def create_definition(statement: Statement, schema_charset: str = "") -> Definit
         for item in items.split():
             builder.add(item)
         return builder.finish() if builder.placed else None
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return None
 
 
@@ -91,7 +91,7 @@ def alter_definition(old: Definition | None, statement: Statement, stamp: str) -
         for clause in sorted(clauses, key=lambda clause: clause.peek().word in ("ADD", "MODIFY", "CHANGE")):
             builder.alter(clause)
         return builder.finish()
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return None
 
 

@@ -66,7 +66,7 @@ class State:
         """Return the state in `text` if it belongs to this run, and otherwise a new one."""
         try:
             state = cls(**json.loads(text))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             return cls(workflow)
         return state if state.workflow == workflow else cls(workflow)
 

@@ -179,7 +179,7 @@ def narrow(views: Views, table: TableSource, keys: KeyRange, sums: Mapping[str, 
     def read_hashes(connection: Connection) -> dict[Key, int]:
         selected = ", ".join([row_hash_sql(table), *map(value_sql, table.key)])
         rows = query(connection, f"SELECT {selected} FROM {table.origin}{table.where(keys)}{table.order}")
-        return {tuple(map(parse_value, table.key, map(as_text, row[1:]))): int(row[0]) for row in rows}
+        return {tuple(map(parse_value, table.key, map(as_text, row[1:]), strict=True)): int(row[0]) for row in rows}
 
     if table.key and all(map(can_split_by, table.key)) and max(each.rows for each in sums.values()) <= 2 * MAX_ROWS:
         found = [
@@ -222,7 +222,7 @@ def describe_rows(columns: Sequence[Column], run: Sequence[Key], missing: Sequen
     def listed(parts: Sequence[str]) -> str:
         return parts[0] if len(parts) == 1 else f"({', '.join(parts)})"
 
-    first, last = (listed(list(map(_shown, columns, key))) for key in (run[0], run[-1]))
+    first, last = (listed(list(map(_shown, columns, key, strict=True))) for key in (run[0], run[-1]))
     where = f"= {first}" if len(run) == 1 else f"from {first} to {last}"
     how = f"missing on {', '.join(missing)}" if missing else "with different values"
     return f"{counted(len(run), 'row')} {how}, {listed([column.name for column in columns])} {where}"

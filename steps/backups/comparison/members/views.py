@@ -17,7 +17,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from steps.backups.binlogs.members import parse_owned
 from steps.backups.dump_format.row_reader import SESSION_SQL
@@ -53,7 +53,6 @@ MAX_WORKERS = 1024
 
 _STATUS = "SELECT LOCAL FROM performance_schema.log_status"
 _BEGIN = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY"
-_Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True)
@@ -105,10 +104,10 @@ class Views:
         self.primary = readers[0].connection
         self._checked_at = now()
 
-    def each(self, read: Callable[[Connection], _Result]) -> dict[str, _Result]:
+    def each[Result](self, read: Callable[[Connection], Result]) -> dict[str, Result]:
         """Call `read` on all members in parallel, and return the results by pod."""
 
-        def read_and_unlock(reader: Reader) -> _Result:
+        def read_and_unlock(reader: Reader) -> Result:
             try:
                 return read(reader.connection)
             finally:
@@ -117,7 +116,7 @@ class Views:
         results = _on_each(self._pool, self.readers, read_and_unlock)
         return {reader.member.pod: result for reader, result in zip(self.readers, results, strict=True)}
 
-    def look_ahead(self, read: Callable[[Connection], _Result]) -> Future[_Result]:
+    def look_ahead[Result](self, read: Callable[[Connection], Result]) -> Future[Result]:
         """Start `read` in the background, on a connection to the primary that is outside the read view."""
         return self._spare_thread.submit(read, self._spare)
 
@@ -129,7 +128,9 @@ class Views:
         return any(self.each(lambda connection: read_waiters(connection, [connection.connection_id or 0])).values())
 
 
-def _on_each(pool: ThreadPoolExecutor, readers: Sequence[Reader], work: Callable[[Reader], _Result]) -> list[_Result]:
+def _on_each[Result](
+    pool: ThreadPoolExecutor, readers: Sequence[Reader], work: Callable[[Reader], Result]
+) -> list[Result]:
     """Run `work` for each reader in parallel. Raise the first error only after all connections are idle again."""
     import mysql.connector
 

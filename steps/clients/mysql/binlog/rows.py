@@ -164,7 +164,7 @@ def _parse_table_map(body: bytes) -> TableMap:
             start = len(metadata) - length_hint(unread)
             widths.append(_width(code, unread))
             parts.append(metadata[start : len(metadata) - length_hint(unread)])
-    except (KeyError, StopIteration):
+    except KeyError, StopIteration:
         return TableMap(*names, None, types.count(JSON), types)
     return TableMap(*names, tuple(widths), types.count(JSON), types, tuple(parts))
 

@@ -33,7 +33,7 @@ def read_limits(kube: Kube) -> tuple[list[Object], list[Object]]:
     """Return the namespace's ResourceQuotas and its LimitRanges."""
     try:
         return kube.all("resourcequotas"), kube.all("limitranges")
-    except (Forbidden, NotFound):
+    except Forbidden, NotFound:
         return [], []  # The Roles of 0.2.0 do not allow these requests, and the local platform has no quotas.
 
 

@@ -145,7 +145,7 @@ class Surveyor:
                 return read_status(
                     connection, pods, lambda: try_write(pods[name].address, self._router) if self._router else 0
                 )
-        except (UnverifiedPeer, Refused):
+        except UnverifiedPeer, Refused:
             if not pods[name].is_on_lost_node:
                 raise
             return ""  # Another program may have received the pod's address.

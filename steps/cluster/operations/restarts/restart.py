@@ -375,7 +375,7 @@ class _RollingRestart:
             try:
                 self._kube.evict(server.pod, uid=server.uid)
                 return
-            except (NotFound, Conflict):
+            except NotFound, Conflict:
                 pod = self._kube.find("pods", server.pod)
                 if pod is None or server_instance(pod).uid != server.uid:
                     return  # The pod has already been deleted or replaced.

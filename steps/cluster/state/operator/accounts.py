@@ -92,7 +92,7 @@ def names_in_secrets(kube: Kube, cluster: str) -> tuple[str, ...]:
     try:
         admin, router = kube.secret(admin_secret(cluster)), kube.secret(router_secret(cluster))
         return admin["clusterAdminUsername"], router["routerUsername"]
-    except (NotFound, KeyError):
+    except NotFound, KeyError:
         return ()
 
 

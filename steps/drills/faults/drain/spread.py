@@ -194,7 +194,7 @@ def _move(  # noqa: C901
                     duration = attempts.elapsed
                     log("member-moved", pod=member.pod, node=current["spec"]["nodeName"], seconds=round(duration, 1))
                     return _moved(member, str(current["spec"]["nodeName"]), duration)
-        except (Conflict, NotFound):
+        except Conflict, NotFound:
             evicted = True  # The pod was already deleted or replaced.
         except TooManyRequests as error:
             problem = str(error)

@@ -280,7 +280,7 @@ async def test_service_routes_only_to_ready_pods(platform: Cluster, kube: Kube) 
         try:
             reader, writer = await asyncio.open_connection(address, 80)
         # A reset means that the listener closed during the connection attempt.
-        except (ConnectionRefusedError, ConnectionResetError):
+        except ConnectionRefusedError, ConnectionResetError:
             return b""
         try:
             writer.write(b"hello")

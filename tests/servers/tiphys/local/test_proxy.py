@@ -30,7 +30,7 @@ async def backend(handler: Handler) -> AsyncIterator[Address]:
         tasks.add(asyncio.current_task())
         try:
             await handler(reader, writer)
-        except (ConnectionError, asyncio.CancelledError):
+        except ConnectionError, asyncio.CancelledError:
             pass
         finally:
             writer.close()

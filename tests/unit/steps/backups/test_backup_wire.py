@@ -63,7 +63,7 @@ def field(value: Value, kind: int) -> bytes:
 
 
 def expected(rows: list[list[Value]], kinds: list[int]) -> bytes:
-    return b"".join(b"\t".join(map(field, row, kinds)) + b"\n" for row in rows)
+    return b"".join(b"\t".join(map(field, row, kinds, strict=True)) + b"\n" for row in rows)
 
 
 def lines_of(stream: bytes, kinds: list[int], cuts: Iterator[int]) -> tuple[bytes, int, bytes]:
