@@ -1,7 +1,5 @@
 """Includes the manifests in the built package, so that `tiphys install` works without a checkout."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -6,8 +6,6 @@ they are on the PATH. Tiphys is timed after its Python imports. Loads write the 
 Usage: ``python bench/backup.py [SHAPE...]``. It starts its own servers, and prints one JSON line of medians per shape.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -7,8 +7,6 @@ Usage: ``python bench/binlog_archive.py [--transactions 30000] [--rounds 3]``. P
 servers.
 """
 
-from __future__ import annotations
-
 import json
 import statistics
 import sys

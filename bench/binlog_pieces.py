@@ -8,8 +8,6 @@ Usage: ``python bench/binlog_pieces.py [--pieces 21600] [--delay-ms 30]``. Print
 servers.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

@@ -9,8 +9,6 @@ Usage: ``python bench/binlog_prune.py [--removed 5000] [--delay-ms 30]``. Prints
 server.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

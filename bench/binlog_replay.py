@@ -13,8 +13,6 @@ Usage: ``python bench/binlog_replay.py [--transactions 200000] [--workload sysbe
 JSON line with the medians. It starts its own servers.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -8,8 +8,6 @@ Usage: ``python bench/busy_dump.py [--dumps 20] [--clients 32]``. Prints one JSO
 recovered. It starts its own servers.
 """
 
-from __future__ import annotations
-
 import json
 import statistics
 import sys

@@ -14,8 +14,6 @@ Prints one line per round and then one JSON line. After a failure, the exit code
 Usage: ``python bench/chaos.py [--kills 3] [--stops 1] [--terminates 1] [--deletes 1] [--aways 1] [--repeat DRILL:N]``
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import sys

@@ -8,8 +8,6 @@ Usage: ``python bench/clusters.py [--layout prefixes|flat|one-name] [--delay-ms 
 its own servers. With ``one-name``, the namespaces share a bucket without prefixes, and all use the same cluster names.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import resource

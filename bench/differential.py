@@ -6,8 +6,6 @@ Each backup runs in its own process, and its time includes the start of that pro
 bucket into a directory. `pages_share` is the size of the changed pages if each block's are compressed on their own.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

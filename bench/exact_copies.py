@@ -5,8 +5,6 @@ Each dump and load runs in its own process, against one server and one S3 server
 Usage: ``python bench/exact_copies.py json``, ``... large-json`` or ``... indexes``. Prints one JSON line.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

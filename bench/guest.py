@@ -6,8 +6,6 @@ and the ratio of the guest `nothing` shows the noise. Checks and backups repeat 
 the machine with the servers and S3, so the ratios include their own work.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

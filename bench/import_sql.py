@@ -6,8 +6,6 @@ Each side ends when all members have applied all rows. An import runs in its own
 The script is the dump after one other statement. Its time includes starting a scratch server, but without an operator.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -6,8 +6,6 @@ CPU time per table at the last count divided by that at the first count. CPU tim
 Usage: ``python bench/many_tables.py [--tables 3000,30000]``. Prints one JSON line. It starts its own servers.
 """
 
-from __future__ import annotations
-
 import json
 import multiprocessing
 import os

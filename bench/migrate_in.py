@@ -5,8 +5,6 @@ Both copies end when all three members have applied all rows. The step runs in i
 the start of Python, the preflight, the accounts and the channel, but no rehearsal.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

@@ -4,8 +4,6 @@ Usage: ``python bench/move_tables.py [--tables N] [--accounts N] [--megabytes N]
 The dry run is timed before and after rows are added, without the time in which its scratch server starts.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

@@ -7,8 +7,6 @@ Usage: ``python bench/new_cluster.py [--rows 1850000] [--shape posts] [--against
 It starts its own local platform, and prints one JSON line.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

@@ -6,8 +6,6 @@ interrupted run continues where it stopped.
 Usage: ``python bench/page.py [--small]``. Use an otherwise idle machine with sysbench, zstd and preferably mydumper.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import platform

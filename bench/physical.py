@@ -9,8 +9,6 @@ Usage: ``python bench/physical.py [--megabytes 3000] [--copies 1] [--tables 0] [
 It starts its own servers and prints one JSON line.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -4,8 +4,6 @@ Usage: ``python bench/physical_members.py NAMESPACE BACKUP [--baseline NAMESPACE
 kubeconfig, creates and deletes clusters named ``bench-ID``, and prints one JSON line. A time covers the whole run.
 """
 
-from __future__ import annotations
-
 import json
 import secrets
 import statistics

@@ -6,8 +6,6 @@ Usage: ``python bench/recent_commits.py [--megabytes 1000] [--row-bytes 2000]``.
 own server.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

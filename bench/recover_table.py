@@ -7,8 +7,6 @@ on the scratch server, and the search for the highest AUTO_INCREMENT value. It o
 Usage: ``python bench/recover_table.py [--transactions 200000]``. Prints one JSON line. It starts its own servers.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

@@ -7,8 +7,6 @@ Usage: ``python bench/recovery_estimate.py [--transactions 200000]``. It starts 
 JSON line.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -8,8 +8,6 @@ Usage: ``python bench/restore.py [--rows 3700000] [--rounds 2] [--parallel 4]``.
 stops its own MySQL group and S3 server.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import statistics

@@ -4,8 +4,6 @@ Usage: ``python bench/sessions.py [--sessions 2000] [--rows 1000000]``. It start
 line for each state. `pause` is the longest statement of another client, which keeps locking a row of its own.
 """
 
-from __future__ import annotations
-
 import json
 import resource
 import statistics

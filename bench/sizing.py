@@ -3,8 +3,6 @@
 Usage: ``python bench/sizing.py speed`` or ``python bench/sizing.py memory 1Gi 2Gi 8Gi``. Prints JSON lines.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -3,8 +3,6 @@
 Usage: ``python bench/switch.py pause|busy``. It starts its own servers, and prints one JSON line.
 """
 
-from __future__ import annotations
-
 import json
 import statistics
 import sys

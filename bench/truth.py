@@ -10,8 +10,6 @@ cluster (``tiphys submit deploy-cluster -p cluster=demo -p drills=allowed --wait
 experiment. The exit code is 1 if any result is wrong.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -11,8 +11,6 @@ fourth undoes single-row updates that are spread among ten times as many other u
 that needs no approval, and the start of both steps' processes.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -7,8 +7,6 @@ Each time lasts from the submission to the end of the run. The last round repeat
 with ten times as many rows has been added to the dump.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sys

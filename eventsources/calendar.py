@@ -4,8 +4,6 @@ It replaces the CronWorkflow `weekly-game-day`, which starts nothing while this 
 edit the Sensor to start game days on another event, such as a webhook request or a release.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from eventsources.manifest import manifest

@@ -5,8 +5,6 @@ event only to GitHub Apps, not to repository webhooks (github/docs, src/webhooks
 availability). docs/webhook.md describes how to register an App.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from eventsources.manifest import manifest, source_patch

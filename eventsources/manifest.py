@@ -1,7 +1,5 @@
 """The parts that all EventSource and Sensor manifests share."""
 
-from __future__ import annotations
-
 from typing import Any
 
 _API_VERSION = "argoproj.io/v1alpha1"

@@ -5,8 +5,6 @@ Argo Events removes null values before a Sensor's Lua script sees an event (``ma
 distinguish them. It cannot mark an event, so a dropped request leaves no dead letter.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """The webhook EventSource, with one endpoint per triggerable runbook, one for alerts, and a shared bearer token."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The scopes of the webhook's routes. An installation can give each scope its own token."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from steps.core.runbook import BACKUP, NO_LOCK, Declaration, declarations

@@ -4,8 +4,6 @@ Each runbook's declaration lists them. Their order and defaults come from the Wo
 Types and patterns come from the step options.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 import importlib

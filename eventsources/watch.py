@@ -5,8 +5,6 @@ failures. The step `dispatch-failure` then checks whether the cluster has opted 
 `tiphys.dev/incidents`, because that label is not on the pods.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from eventsources.manifest import manifest

@@ -4,8 +4,6 @@ A trigger creates one object and cannot read the cluster's state, so each event 
 runbooks to start. These runs have generated names, so a repeated event does not cause a name conflict.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -5,8 +5,6 @@ with its scheduled time. The run is named after the timestamp in UTC, truncated 
 produce the same name, and only one run is created. An event that is more than an hour old becomes a dead letter.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -5,8 +5,6 @@ last retry it calls the dead-letter trigger, which has no access to the error. T
 the request, and the `reap` step later checks whether the run exists.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -5,8 +5,6 @@ present, but the Go template of a trigger parameter can. A template that prints 
 (``ResolveParamValue`` in Argo Events' ``pkg/sensors/triggers/params.go``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

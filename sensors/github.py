@@ -4,8 +4,6 @@ The event type names the runbook, and the client payload holds the parameters. T
 so a redelivery does not start a second run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any

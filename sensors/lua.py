@@ -7,8 +7,6 @@ The size of a Sensor is limited (:mod:`sensors.size`), so the code and the rules
 variables.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import cache

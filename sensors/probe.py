@@ -1,7 +1,5 @@
 """The part of each Sensor that answers the hourly check's test event (:mod:`steps.orchestration.inspection`)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from eventsources import watch

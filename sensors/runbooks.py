@@ -5,8 +5,6 @@ key, the API server generates the name. The parameters that name a run's target 
 no default or fallback, so an event that omits one starts nothing.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from typing import Any

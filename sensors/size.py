@@ -1,7 +1,5 @@
 """Keeps Sensors small enough. Argo Events passes a Sensor to its pod in one variable, which Linux limits to 128 KiB."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Callable, Sequence

@@ -3,8 +3,6 @@
 The step `dispatch-alerts` validates the user's mapping from alerts to runbooks against this list.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from eventsources.triggerable import triggerable

@@ -1,7 +1,5 @@
 """The `step` program, which has one subcommand per step and imports each on demand."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

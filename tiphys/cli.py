@@ -1,7 +1,5 @@
 """The ``tiphys`` command. Each subcommand's module is imported on demand."""
 
-from __future__ import annotations
-
 import importlib
 import os
 import pkgutil

@@ -1,7 +1,5 @@
 """The errors that the CLI adds to those of the steps. `tiphys.cli` prints any `StepError` without a traceback."""
 
-from __future__ import annotations
-
 from steps.clients.kube.errors import ApiError, Unreachable
 from steps.core.errors import StepError
 

@@ -3,8 +3,6 @@
 Many suggestions come from steps, which do not know these options. They are therefore added when a text is printed.
 """
 
-from __future__ import annotations
-
 import functools
 import re
 import shlex

@@ -1,7 +1,5 @@
 """JSON merge patch (RFC 7396), in which null removes a key and lists are replaced."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

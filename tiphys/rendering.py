@@ -1,7 +1,5 @@
 """Renders the modules in workflows/, eventsources/ and sensors/ to deterministic YAML files and the Helm chart."""
 
-from __future__ import annotations
-
 import importlib
 import json
 import pkgutil

@@ -1,7 +1,5 @@
 """Writes Kubernetes objects as deterministic YAML."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Continuously archives a cluster's binary log to S3."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.archive_binlogs.step import archive_binlogs

@@ -1,7 +1,5 @@
 """Starts the cures that a cluster allows, without a person."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.auto_repair.step import auto_repair

@@ -1,7 +1,5 @@
 """Backs up a cluster to S3."""
 
-from __future__ import annotations
-
 from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.backup.release import release_donor

@@ -4,8 +4,6 @@ The schedule cannot run `check-cluster`, which requires a `cluster` parameter. I
 clusters.
 """
 
-from __future__ import annotations
-
 from hera.workflows import CronWorkflow
 
 from workflows.building.scheduled import cron_workflow

@@ -5,8 +5,6 @@ cluster, the exit handler loops over the clusters with a zero-length suspend tem
 in the exit handler so that it also runs after a failed check, without changing the run's phase or message.
 """
 
-from __future__ import annotations
-
 from hera.workflows import Parameter, Step, Steps, Suspend, WorkflowTemplate
 from hera.workflows.models import Template
 

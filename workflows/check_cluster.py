@@ -1,7 +1,5 @@
 """Checks a cluster's health."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.check_cluster.step import check_cluster

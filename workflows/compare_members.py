@@ -1,7 +1,5 @@
 """Compares the tables of a cluster's members."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.compare_members.step import compare_members

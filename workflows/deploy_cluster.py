@@ -1,7 +1,5 @@
 """Creates or updates a cluster, and tests that it works."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.deploy_cluster.step import deploy_cluster

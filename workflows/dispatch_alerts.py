@@ -1,7 +1,5 @@
 """The WorkflowTemplate that handles alerts posted to `/alertmanager`."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.dispatch_alerts.step import dispatch_alerts

@@ -1,7 +1,5 @@
 """The WorkflowTemplate that runs when a MySQL server fails. It has no mutex, so a storm of alerts cannot delay it."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.dispatch_failure.step import dispatch_failure

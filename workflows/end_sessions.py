@@ -1,7 +1,5 @@
 """Ends the sessions that stall a cluster."""
 
-from __future__ import annotations
-
 from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.end_sessions.step import end_sessions, sessions_preflight

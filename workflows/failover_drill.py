@@ -1,7 +1,5 @@
 """The failover drill, which measures write downtime and lost writes when the primary fails."""
 
-from __future__ import annotations
-
 from hera.workflows import Step, Steps, WorkflowTemplate
 
 from steps.drills.report.step import drill_report

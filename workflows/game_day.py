@@ -1,7 +1,5 @@
 """The game day, which runs several drills in sequence, scores them and compares the results with earlier game days."""
 
-from __future__ import annotations
-
 from hera.workflows import Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import Backoff, IntOrString, RetryStrategy
 

@@ -1,7 +1,5 @@
 """Keeps the join guard running for one cluster."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.guard_joins.step import guard_joins

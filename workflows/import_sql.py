@@ -1,7 +1,5 @@
 """Loads a SQL file from S3 into a cluster."""
 
-from __future__ import annotations
-
 from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.import_sql.step import import_remove, import_sql

@@ -1,7 +1,5 @@
 """Collects the evidence of a failure and reports its likely cause."""
 
-from __future__ import annotations
-
 from hera.workflows import Steps, WorkflowTemplate
 from hera.workflows.models import LifecycleHook
 

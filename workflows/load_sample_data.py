@@ -1,7 +1,5 @@
 """Fills a cluster with sample data."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.load_sample_data.step import load_sample_data

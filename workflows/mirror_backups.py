@@ -1,7 +1,5 @@
 """Copies a cluster's backups and binlog archive to a second bucket."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.mirror_backups.step import mirror_backups

@@ -1,7 +1,5 @@
 """Runs a nightly backup of every cluster that has opted in."""
 
-from __future__ import annotations
-
 from hera.workflows import CronWorkflow
 
 from steps.backups.status.max_age import BACKUP_DUE_HOURS, BACKUP_SCHEDULE

@@ -1,7 +1,5 @@
 """The node drain drill, which measures write downtime while a member's node is drained."""
 
-from __future__ import annotations
-
 from hera.workflows import Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import Affinity, NodeAffinity, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 

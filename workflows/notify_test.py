@@ -1,7 +1,5 @@
 """Sends a test notification. `tiphys notify test` runs this template."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.orchestration.notify.run import TEST_TEMPLATE

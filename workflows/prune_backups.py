@@ -1,7 +1,5 @@
 """Deletes a cluster's backups that are not covered by any retention rule."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.prune_backups.step import prune_backups

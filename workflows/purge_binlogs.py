@@ -1,7 +1,5 @@
 """Frees disk space by purging binary log files."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.purge_binlogs.step import purge_binlogs

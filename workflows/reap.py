@@ -1,7 +1,5 @@
 """Cleans up after runs that missed their exit handler, such as terminated runs and runs that lost their pod."""
 
-from __future__ import annotations
-
 from hera.workflows import CronWorkflow
 
 from workflows.building.scheduled import cron_workflow

@@ -1,7 +1,5 @@
 """The WorkflowTemplate that the `reap` CronWorkflow runs."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.core.runbook import declarations

@@ -1,7 +1,5 @@
 """Rebuilds a secondary by deleting its volume and letting the operator add a new server."""
 
-from __future__ import annotations
-
 from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.rebuild_member.step import rebuild_member, rebuild_preflight

@@ -1,7 +1,5 @@
 """Recovers tables to a point in time and loads them into the live cluster."""
 
-from __future__ import annotations
-
 from hera.workflows import Steps, WorkflowTemplate
 
 from steps.backups.mirror import location

@@ -1,7 +1,5 @@
 """Brings back a cluster that is down or has lost its quorum."""
 
-from __future__ import annotations
-
 from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.repair_cluster.step import repair_cluster, repair_preflight

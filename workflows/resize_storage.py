@@ -1,7 +1,5 @@
 """The resize-storage template, which grows the data volumes of a cluster."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.resize_storage.step import resize_storage

@@ -1,7 +1,5 @@
 """Restores a backup from S3 into an existing cluster or a new one."""
 
-from __future__ import annotations
-
 from hera.workflows import Container, Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import EnvVar
 from hera.workflows.models import Parameter as ParameterModel

@@ -1,7 +1,5 @@
 """Restarts the servers of a cluster one at a time."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.rolling_restart.step import rolling_restart

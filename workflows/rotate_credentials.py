@@ -1,7 +1,5 @@
 """The rotate-credentials template, which changes the passwords of root, the operator and the Routers."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.rotate_credentials.step import rotate_credentials

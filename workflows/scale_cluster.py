@@ -1,7 +1,5 @@
 """The scale-cluster template, which changes the number of servers and Routers of a cluster."""
 
-from __future__ import annotations
-
 from hera.workflows import Steps, WorkflowTemplate
 
 from steps.orchestration.rollback.step import roll_back_run

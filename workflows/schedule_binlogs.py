@@ -1,7 +1,5 @@
 """Keeps an archiver running for every cluster that has opted in."""
 
-from __future__ import annotations
-
 from hera.workflows import CronWorkflow
 from hera.workflows.models import TTLStrategy
 

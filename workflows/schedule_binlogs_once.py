@@ -1,7 +1,5 @@
 """The WorkflowTemplate that the `schedule-binlogs` CronWorkflow runs."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 from hera.workflows.models import Backoff, IntOrString, RetryStrategy
 

@@ -1,7 +1,5 @@
 """Changes server variables on every member and in the cluster's stored configuration."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.set_config.step import set_config

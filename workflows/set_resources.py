@@ -1,7 +1,5 @@
 """Changes the CPU, the memory and the buffer pool of a cluster's servers."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.set_resources.step import set_resources

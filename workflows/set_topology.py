@@ -1,7 +1,5 @@
 """Switches a cluster between single-primary and multi-primary mode."""
 
-from __future__ import annotations
-
 from hera.workflows import Parameter, Step, Steps, Suspend, WorkflowTemplate
 
 from steps.clients.kube.workflows import MAY_ONLY_PLAN

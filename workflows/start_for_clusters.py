@@ -1,7 +1,5 @@
 """The WorkflowTemplate shared by the CronWorkflows for backup, verification and pruning."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.start_for_clusters.step import start_for_clusters

@@ -3,8 +3,6 @@
 The CronWorkflow `weekly-game-day` and the calendar Sensor run this template.
 """
 
-from __future__ import annotations
-
 from hera.workflows import Steps, WorkflowTemplate
 from hera.workflows.models import Parameter
 

@@ -1,7 +1,5 @@
 """Switches the primary role to a different member of the cluster."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 
 from steps.runbooks.switch_primary.step import switch_primary

@@ -1,7 +1,5 @@
 """Reverses the row changes of transactions on the live cluster."""
 
-from __future__ import annotations
-
 from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.undo_transaction.step import undo_preflight, undo_transaction

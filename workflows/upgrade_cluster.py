@@ -1,7 +1,5 @@
 """Upgrades the servers and Routers of a cluster to another version of MySQL."""
 
-from __future__ import annotations
-
 from hera.workflows import Steps, WorkflowTemplate
 
 from steps.orchestration.rollback.step import roll_back_run

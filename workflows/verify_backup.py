@@ -1,7 +1,5 @@
 """Proves that a backup can be restored, by restoring it into a scratch cluster and comparing the data."""
 
-from __future__ import annotations
-
 from hera.workflows import Artifact, Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import EnvVar
 

@@ -1,7 +1,5 @@
 """Starts the weekly game days, unless the calendar EventSource is installed in the namespace."""
 
-from __future__ import annotations
-
 from hera.workflows import CronWorkflow
 from hera.workflows.models import ConfigMapKeySelector, Parameter, ValueFrom
 

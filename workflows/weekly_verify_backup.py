@@ -1,7 +1,5 @@
 """Runs a weekly verification of the newest backup for every cluster that has opted in."""
 
-from __future__ import annotations
-
 from hera.workflows import CronWorkflow
 
 from workflows.building.scheduled import for_clusters

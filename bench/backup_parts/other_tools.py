@@ -1,7 +1,5 @@
 """The tools that Tiphys is compared with: mysqldump and mysql, and MySQL Shell and mydumper if on the PATH."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -3,8 +3,6 @@
 Usage: ``python own_run.py ADDRESS SCHEMA [BACKUP_TO_LOAD]``. It also runs in another checkout of 0.7.0 or later.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

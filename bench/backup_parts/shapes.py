@@ -1,7 +1,5 @@
 """The data of the dump benchmark: narrow rows, text keys, long texts, JSON documents, files and many small tables."""
 
-from __future__ import annotations
-
 import io
 from contextlib import redirect_stderr
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """The sides of the dump benchmark. Each dump ends in the bucket, and each load starts there."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Replays the ten-row transactions of `write_load` from an archive into a new server outside a group."""
 
-from __future__ import annotations
-
 import tempfile
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Adds a delay to each request of an S3 client, and records the requests."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 The argument is a JSON object from `binlog_replay.py`. PYTHONPATH selects the checkout whose code runs.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Two workloads of small transactions from 16 clients. Each writes only to the schema `bench`."""
 
-from __future__ import annotations
-
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 

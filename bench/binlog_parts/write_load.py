@@ -1,7 +1,5 @@
 """A write load that runs inside the server, so that clients do not compete with it for CPU time."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session

@@ -1,7 +1,5 @@
 """The drills that the benchmark disrupts, configured to be as short as possible while still realistic."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

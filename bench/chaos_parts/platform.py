@@ -1,7 +1,5 @@
 """Access to the runs, pods and processes of a running local platform, through the CLI, API server and files."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

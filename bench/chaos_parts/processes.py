@@ -4,8 +4,6 @@ A process is killed only if it is listed in the platform's records, still has th
 platform's marker variable in its environment.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from dataclasses import dataclass

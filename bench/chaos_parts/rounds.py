@@ -1,7 +1,5 @@
 """Runs one round of the chaos benchmark: starts a drill, disrupts it and checks for leftovers."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import time

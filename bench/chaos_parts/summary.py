@@ -1,7 +1,5 @@
 """Summarizes the rounds of the chaos benchmark for its final JSON line."""
 
-from __future__ import annotations
-
 import statistics
 from collections import Counter
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Searches the API server's objects, /proc and the MySQL servers for leftovers of a drill."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

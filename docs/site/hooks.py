@@ -3,8 +3,6 @@
 The links in the pages are written for GitHub. On the site, a file outside docs/ is in the folder `repository`.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from pathlib import Path

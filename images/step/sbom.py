@@ -3,8 +3,6 @@
 Run it with the image's Python. The output is deterministic.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Writes and parses the JSON documents of a backup."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -13,8 +13,6 @@ truncated, reordered, swapped or modified, decryption fails before any byte of t
 fields that reveal row data (key values and hashes of uncompressed rows) are encrypted.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import hmac

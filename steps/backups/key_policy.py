@@ -4,8 +4,6 @@ The decision depends only on Kubernetes objects, which reach a step as environme
 the bucket therefore cannot change it.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Records that an installation uses a backup key, and stops a writer that has lost it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The `like` parameter, which selects the cluster or backup whose spec a new cluster copies."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from steps.backups.dump_format.layout import backup_prefix

@@ -1,7 +1,5 @@
 """The role of a restored cluster, from which a restore derives its defaults."""
 
-from __future__ import annotations
-
 import os
 from enum import StrEnum
 

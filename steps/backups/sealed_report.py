@@ -4,8 +4,6 @@ The result consists of one line of JSON with the encryption, and a tar archive t
 backup. `tiphys report` extracts it over the report's unencrypted files, which lack those values.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Detection of loopback URLs, which bypass proxies as they do in kubectl and other Go programs."""
 
-from __future__ import annotations
-
 import ipaddress
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """Selects the HTTP proxy for a URL as kubectl and Argo do (golang.org/x/net/http/httpproxy)."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from dataclasses import dataclass, field

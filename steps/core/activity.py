@@ -1,7 +1,5 @@
 """Records whether a step is working, which distinguishes a slow step from one that hangs."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 A step gives advice with :func:`offer`, or with the `advice` of its error. The list becomes the output `next`.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Iterable, Mapping

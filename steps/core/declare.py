@@ -19,8 +19,6 @@ The command writes each field of the returned dataclass to ``$STEP_OUTPUTS/<fiel
 codes in :mod:`steps.core.errors`.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 import os

@@ -4,8 +4,6 @@ The step that writes such a file also writes its SHA-256 as a global output. Tha
 the template passes it to the readers as an environment variable.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 

@@ -1,7 +1,5 @@
 """Reads nested values from JSON documents, such as Kubernetes objects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -3,8 +3,6 @@
 The templates depend on these codes in ``retryStrategy.expression``. Only :class:`Temporary` is retried.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, ClassVar, Self
 

@@ -4,8 +4,6 @@ A step on a lost node is replaced by deleting its pod, but its process may still
 therefore verify that the pod exists before they use a connection that could have been cut off.
 """
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Callable, Iterator

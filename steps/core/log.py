@@ -1,7 +1,5 @@
 """Step logging to stderr: JSON lines in a container, or readable lines and a progress bar on a terminal."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """Runs the LuaJIT code that loops over rows and binlog events."""
 
-from __future__ import annotations
-
 import ctypes
 import threading
 from functools import cache

@@ -1,7 +1,5 @@
 """Writes a step's output parameters and artifacts to the folder from which Argo collects them."""
 
-from __future__ import annotations
-
 import dataclasses
 import os
 import shutil

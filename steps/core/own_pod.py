@@ -1,7 +1,5 @@
 """The identity of the pod in which a step runs."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 

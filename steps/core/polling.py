@@ -1,7 +1,5 @@
 """Polling with a timeout, on a clock that tests can replace."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

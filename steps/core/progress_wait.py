@@ -1,7 +1,5 @@
 """The wait for work whose duration depends on the amount of data. It ends only if the work stalls."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

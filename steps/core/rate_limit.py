@@ -1,7 +1,5 @@
 """A thread-safe limit on bytes per second."""
 
-from __future__ import annotations
-
 import time
 from threading import Lock
 

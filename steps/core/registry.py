@@ -1,7 +1,5 @@
 """The names of all steps. A step's module is imported only if the step is used."""
 
-from __future__ import annotations
-
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 

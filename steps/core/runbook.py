@@ -5,8 +5,6 @@ filters, the rollbacks, the incident filters and the manual's tables are derived
 together, so they must not import a client library.
 """
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field

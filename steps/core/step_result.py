@@ -1,7 +1,5 @@
 """Writes the end of a step for Argo: the termination message, the run's summary and the exit code."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys

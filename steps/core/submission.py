@@ -1,7 +1,5 @@
 """Builds the advice to submit a runbook, and checks it against the runbook's options. Also links to its form."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

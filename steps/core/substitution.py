@@ -4,8 +4,6 @@ Argo substitutes in several passes, so it evaluates a tag inside a value, even a
 escaped for the kubelet. It also quotes values as Go strings inside JSON, which fails for most control characters.
 """
 
-from __future__ import annotations
-
 import re
 
 _CONTROL = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]")

@@ -1,7 +1,5 @@
 """Checks that the step image is at least as new as the template that runs it."""
 
-from __future__ import annotations
-
 import os
 import re
 from importlib.metadata import version

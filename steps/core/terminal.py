@@ -1,7 +1,5 @@
 """Keeps the control characters in names, logs and outputs from reaching a terminal, which would act on them."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Callable, Iterator

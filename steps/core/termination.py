@@ -1,7 +1,5 @@
 """The end of a process: graceful handling of SIGTERM, which Argo sends to stop a step, and a fast exit."""
 
-from __future__ import annotations
-
 import atexit
 import gc
 import os

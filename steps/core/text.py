@@ -1,7 +1,5 @@
 """Formatting of counts, lists and paragraphs in messages."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """Parses the timestamps that programs write."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 EPOCH = datetime.fromtimestamp(0, UTC)

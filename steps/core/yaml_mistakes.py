@@ -1,7 +1,5 @@
 """Finds the mistakes in a user's YAML that PyYAML accepts silently, or reports without their cause."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

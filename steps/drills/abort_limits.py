@@ -1,7 +1,5 @@
 """The limits of a running drill: its recovery timeout, and the kill switch and other conditions that abort it."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Callable

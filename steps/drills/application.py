@@ -1,7 +1,5 @@
 """Finds the application that a drill monitors."""
 
-from __future__ import annotations
-
 from steps.cluster.model.client import Kube
 from steps.core.errors import BadParameters
 from steps.drills.options import APP_URL_ANNOTATION, DrillOptions

@@ -1,7 +1,5 @@
 """The `drill-approval` step, which checks the approval entered in the Argo UI."""
 
-from __future__ import annotations
-
 import click
 
 from steps.cluster.model.policy import answered_run, approved_plan

@@ -1,7 +1,5 @@
 """Distinguishes a member that is catching up after a drill's fault from one that is lost."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The facts that a drill needs about a cluster and the kill switch."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Safety checks that must pass before a drill changes a cluster. All failed checks are reported together."""
 
-from __future__ import annotations
-
 from steps.clients.kube.kubectl import kubectl
 from steps.cluster.locks.cluster_lock import locked_message, read
 from steps.cluster.model.client import Kube

@@ -1,7 +1,5 @@
 """Injects a fault in a background thread, then stops it, rolls it back and verifies that it has ended."""
 
-from __future__ import annotations
-
 import threading
 
 from steps.core.log import log

@@ -3,8 +3,6 @@
 Times are seconds since the measurement started, read from a monotonic clock. `started_at` is the wall-clock start time.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import gzip
 import json

@@ -1,7 +1,5 @@
 """The parameters of a drill, and the command-line options that set them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit

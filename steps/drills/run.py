@@ -6,8 +6,6 @@ Failures after the injection are recorded in the measurement instead of being ra
 result.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from collections import Counter

@@ -1,7 +1,5 @@
 """Threads that sample members and pods during a drill. They use short timeouts and reconnect indefinitely."""
 
-from __future__ import annotations
-
 import functools
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Chooses the target of a drill and reads the cluster settings that affect recovery time."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import asdict, replace

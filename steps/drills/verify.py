@@ -1,7 +1,5 @@
 """Checks that every member has every acknowledged write."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from steps.cluster.model import client

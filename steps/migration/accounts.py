@@ -4,8 +4,6 @@ The lock is stored with an account, so it survives failovers and repairs. The ch
 because they could unlock an account or change one of the cluster's own.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager

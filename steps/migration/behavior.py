@@ -1,7 +1,5 @@
 """Finds the differences between the source and the cluster that change what an application's statements return."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The blockers of a move whose cure is SQL, and the names under which blockers can be accepted."""
 
-from __future__ import annotations
-
 from steps.clients.kube.pods import name_of
 from steps.cluster.state.operator.accounts import sql_command
 from steps.cluster.state.waiting import ClusterSnapshot

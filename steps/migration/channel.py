@@ -6,8 +6,6 @@ has GTIDs, a new channel starts there and skips what the group has. If not, a si
 their order, so the number of later GTIDs is the number of transactions to skip.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Gives a move its own account and Secret if the source is an InnoDBCluster in the same namespace."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Compares the definitions on the source with those on a copy that may run another version of MySQL."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from dataclasses import replace

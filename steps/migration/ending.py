@@ -1,7 +1,5 @@
 """The switch from the source to the cluster, and what exit handlers and `reap` do after an interruption."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ A schema's option READ ONLY binds every account, survives a restart, and applies
 reaches the cluster through the channel, so it is removed there when the cluster is opened.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds the copied accounts that cannot log in through a Router. It reads their definitions, and tries no login."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from ipaddress import ip_address, ip_network

@@ -1,7 +1,5 @@
 """Finds what could still take a write after the source has become read-only. The cluster would lack that write."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Recognizes a managed service, at which a setting is changed with the provider's tools instead of with SQL."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from steps.core.blocker import Blocker

@@ -1,7 +1,5 @@
 """Creates a server's definitions on a scratch server, for the rehearsals of a move and of an upgrade."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

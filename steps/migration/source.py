@@ -1,7 +1,5 @@
 """The server from which a cluster moves in: its Secret, its privileges and its binary log."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Verifies the source of a move, with the CA or the certificate's fingerprint in its Secret."""
 
-from __future__ import annotations
-
 import json
 import re
 import ssl

@@ -1,7 +1,5 @@
 """Builds the statement that gives a table of the source InnoDB and a primary key, which Group Replication requires."""
 
-from __future__ import annotations
-
 from steps.backups.dump_format.server_schema import TableInfo
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.clients.mysql.tokens import tokenize

@@ -1,7 +1,5 @@
 """Finds the sessions that would keep the source from becoming read-only. All writes wait during such an attempt."""
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import Connection, query
 from steps.core.log import log
 from steps.core.polling import poll

@@ -1,7 +1,5 @@
 """The step `call`, with which another Workflow or a Job starts a runbook and waits for it. See docs/pipelines.md."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import re

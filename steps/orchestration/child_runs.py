@@ -3,8 +3,6 @@
 A running child has no owner reference, because deleting its parent would then skip its exit handler.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 

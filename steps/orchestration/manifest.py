@@ -1,7 +1,5 @@
 """Builds the Workflows that steps create, and reads the arguments and steps of existing ones."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from steps.clients.kube.api import Object

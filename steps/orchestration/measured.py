@@ -1,7 +1,5 @@
 """The outputs and the progress of a runbook that measures the impact of a planned change with test clients."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

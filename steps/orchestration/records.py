@@ -1,7 +1,5 @@
 """The state of each cluster's backup schedule and automatic repairs, which must outlive their runs."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """The record of a run that changes a cluster. It is built from the Workflow, and outlives it in the bucket."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, fields
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The locked account as which imported objects run if the file gives them no definer of their own."""
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.model.application_account import MAX_PATTERN, grant_patterns, import_definer
 from steps.core.errors import Refused

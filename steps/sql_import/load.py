@@ -3,8 +3,6 @@
 The import is recorded like a restore with `replace`, so health checks and backups recognize an unfinished one.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Iterator

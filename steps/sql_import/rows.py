@@ -4,8 +4,6 @@ The statements for one table run in the order of the file, on one connection. Th
 if the order cannot matter: they are plain INSERTs of one form, and the first generated no AUTO_INCREMENT value.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, deque
 from collections.abc import Sequence

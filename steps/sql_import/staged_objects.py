@@ -4,8 +4,6 @@ The server's own definitions are used instead of the file's text, because the sw
 They are stored in the cluster, because a run that was killed during the swap can no longer read them back.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The second pass over a SQL file, which fills the staging schemas."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, closing

@@ -1,7 +1,5 @@
 """Runs the statements of a SQL file in the staging schemas."""
 
-from __future__ import annotations
-
 import re
 import secrets
 from collections.abc import Iterator, Mapping

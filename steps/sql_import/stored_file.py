@@ -4,8 +4,6 @@ An upload of `tiphys import` consists of MAGIC, one line of JSON with its key an
 encrypted like a file of a backup. Any other object is a user's own file, which is read as it is and never deleted.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import uuid

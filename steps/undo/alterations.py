@@ -1,7 +1,5 @@
 """Recognizes DDL that leaves every stored value as it is, and tracks the columns that such DDL adds."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

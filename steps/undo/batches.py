@@ -1,7 +1,5 @@
 """Applies the inverse row changes in batches. A batch is rolled back and retried if a client holds a lock it needs."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Sequence

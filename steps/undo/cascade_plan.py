@@ -1,7 +1,5 @@
 """Chooses the backup and the binlogs from which a scratch server reaches the transactions that may have cascaded."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import closing
 from dataclasses import dataclass

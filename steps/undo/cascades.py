@@ -3,8 +3,6 @@
 Before MySQL 9.6, and with `innodb_native_foreign_keys`, InnoDB changes the child rows without writing row events.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 The plan checks all changes without locks. Each batch checks its own changes again, and locks the rows that it needs.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """The rules of `level=column`: which columns of an updated row are restored, and which later changes conflict."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.mysql.binlog.row_images import Image

@@ -1,7 +1,5 @@
 """Reads the columns, unique keys and foreign keys of a live table, and builds SQL expressions for its values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The server replays the binlogs on a backup. It stops before and after each such 
 compared between the two stops. MySQL therefore does the cascading, with its own rules for collations and nesting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Holds back the events of a prepared XA transaction until it is known whether they take effect."""
 
-from __future__ import annotations
-
 import marshal
 from collections import deque
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Splits row events into row images, and builds row events from row images, without decoding any column value."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 The undo fires no triggers, so the shadow table could keep the mistake, and the swap would then bring it back.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """Orders row changes so that none violates a unique or foreign key, and groups changes with cyclic dependencies."""
 
-from __future__ import annotations
-
 import mmap
 import sqlite3
 import tempfile

@@ -1,7 +1,5 @@
 """Finds the prepared part of an XA transaction of which the user has named only the XA COMMIT."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import closing

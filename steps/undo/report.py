@@ -1,7 +1,5 @@
 """Writes the HTML and JSON reports. They are the only place where row values appear."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, replace
 from importlib.metadata import version

@@ -1,7 +1,5 @@
 """The inputs of an undo."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime

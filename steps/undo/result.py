@@ -1,7 +1,5 @@
 """The result of planning or running an undo. Only the samples contain row values, and only the report shows them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Plans an undo and applies it. After a failover, it plans again from the binary log."""
 
-from __future__ import annotations
-
 import gc
 import sqlite3
 import tempfile

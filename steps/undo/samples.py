@@ -1,7 +1,5 @@
 """Reads sample rows and conflicting rows for the report. MySQL converts the binary row images to text."""
 
-from __future__ import annotations
-
 import csv
 import json
 from collections.abc import Iterator, Sequence

@@ -3,8 +3,6 @@
 Transactions that cannot be undone exactly are refused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Creates the scratch cluster on which an undo derives cascades, and removes it afterwards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager

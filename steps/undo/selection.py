@@ -1,7 +1,5 @@
 """Selects the tables whose changes are undone."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.mysql.name_pattern import NamePattern, suggestion

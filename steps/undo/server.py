@@ -1,7 +1,5 @@
 """The undo's session on the primary, and the work tables that it creates in the schema `tiphys`."""
 
-from __future__ import annotations
-
 import hashlib
 import time
 from base64 import b64encode

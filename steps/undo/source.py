@@ -1,7 +1,5 @@
 """Reads a cluster's transactions from a given GTID onward, from the binlog archive, the primary, or both."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Rows are staged inside a transaction that is then rolled back. They are never committed, logged or replicated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 import mysql.connector

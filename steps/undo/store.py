@@ -1,7 +1,5 @@
 """Reduces row events to the first and last image of each row, in an SQLite file so that memory use is bounded."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field

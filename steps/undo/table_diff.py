@@ -4,8 +4,6 @@ MySQL encodes the events: the rows are copied to a table with the same definitio
 logging on. No other statement is logged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 

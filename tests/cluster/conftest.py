@@ -1,7 +1,5 @@
 """Fixtures for tests on a real cluster (`make e2e-parts`). They cordon a node and evict their own pods."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

@@ -1,7 +1,5 @@
 """Administrator access to a real cluster."""
 
-from __future__ import annotations
-
 import functools
 import json
 import os

@@ -1,7 +1,5 @@
 """Tests of cordon ownership on real nodes, and of cordon cleanup by `reap` and the exit handler."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Tests of draining a real node with the Tiphys service account."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor

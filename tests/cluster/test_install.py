@@ -4,8 +4,6 @@ The test needs Argo's CRDs and kube-controller-manager, which deletes the namesp
 controllers, so it installs with --no-wait.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

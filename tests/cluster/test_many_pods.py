@@ -1,7 +1,5 @@
 """Tests of draining a full node on which a tenth of the pods are covered by PodDisruptionBudgets."""
 
-from __future__ import annotations
-
 import os
 
 from steps.clients.kube import cordon

@@ -3,8 +3,6 @@
 The nodes must already have the image (images/mysql-local), and no other MySQL operator may be running.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import subprocess

@@ -1,7 +1,5 @@
 """Manifests for pods with a configurable shutdown time, and for their controllers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

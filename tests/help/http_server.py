@@ -1,7 +1,5 @@
 """A temporary HTTP server for tests."""
 
-from __future__ import annotations
-
 import ssl
 import threading
 from collections.abc import Iterator

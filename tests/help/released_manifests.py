@@ -9,8 +9,6 @@ still run the released image, which may lack the commands and options that they 
 Only the standard library is used, so the release workflow can run this file without installing anything.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import sys

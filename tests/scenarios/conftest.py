@@ -1,7 +1,5 @@
 """The local platform and the `demo` cluster that the scenario tests share."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator
 from pathlib import Path

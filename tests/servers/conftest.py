@@ -1,7 +1,5 @@
 """Shared fixtures, and the assignment of test files to workers."""
 
-from __future__ import annotations
-
 import zlib
 from collections import defaultdict
 from collections.abc import Iterator

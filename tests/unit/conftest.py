@@ -1,7 +1,5 @@
 """Makes a unit test fail if it starts a process or uses a socket."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 Argo does not check enums if a template is submitted by reference, and it detects missing values only at run time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Reads a run's steps, their order and their state from the Workflow status."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@ An installed template runs each step with ``command: [step, NAME]``. This module
 the local package. It imports neither Argo nor Hera, so the lookup takes a few hundredths of a second.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from typing import Any

@@ -4,8 +4,6 @@ The foreign keys are read from the live cluster. The binary log flags a referenc
 statement, and both the archiver and the search prefer a secondary.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress

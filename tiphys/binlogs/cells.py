@@ -3,8 +3,6 @@
 For the binary JSON format and its partial updates, see `sql-common/json_binary.h` and `json_diff.h` in MySQL's source.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import struct

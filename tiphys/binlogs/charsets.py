@@ -1,7 +1,5 @@
 """Converts strings in MySQL's character sets to Unicode, with the same result as the server."""
 
-from __future__ import annotations
-
 from functools import cache
 
 BINARY = 63

@@ -1,7 +1,5 @@
 """Matches updates against the values of `--column`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.mysql.binlog.row_images import Row

@@ -1,7 +1,5 @@
 """Reads DDL statements from the binlog archive on demand, going forwards or backwards from a transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from itertools import islice

@@ -7,8 +7,6 @@ must have no gap between the definition's source and the transaction. For a memb
 tried first, because searching backwards reads all of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace

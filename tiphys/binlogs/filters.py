@@ -1,7 +1,5 @@
 """Filters changes by the options `--table` and `--kind`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Matches rows against the values of `--key`."""
 
-from __future__ import annotations
-
 import csv
 import re
 import unicodedata

@@ -1,7 +1,5 @@
 """Formats the output of `tiphys binlogs list`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

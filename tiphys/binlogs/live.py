@@ -1,7 +1,5 @@
 """Reads table definitions from the live cluster, at an address that the user provides."""
 
-from __future__ import annotations
-
 import re
 
 import click

@@ -1,7 +1,5 @@
 """Collects the transactions that a search matches into one GTID set, and builds the command that undoes them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Reads table definitions and DDL statements from a member of the live cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

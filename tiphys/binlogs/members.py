@@ -1,7 +1,5 @@
 """Connects to a cluster's members through the Kubernetes API, to read their own binlogs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager
 from datetime import datetime

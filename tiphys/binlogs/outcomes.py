@@ -1,7 +1,5 @@
 """Passes on the transactions of a search when they take effect."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 
 from steps.backups.binlogs.two_phase import Pairing, Phase

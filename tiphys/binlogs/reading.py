@@ -1,7 +1,5 @@
 """Reads a cluster's binlog archive from the user's machine. The cluster does not need to exist."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Builds the commands that repair the effects of a transaction."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Reads the rows of transactions for `tiphys binlogs show` and for the options `--key` and `--column`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Spares a search the events of the transactions that cannot change its result."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Collection, Iterator
 from datetime import datetime

@@ -8,8 +8,6 @@ Within a group, unusual transactions alternate with the largest ones. A transact
 same shape: the same row count, tables, updated columns and statement, ignoring literals.
 """
 
-from __future__ import annotations
-
 import heapq
 import math
 import re

@@ -1,7 +1,5 @@
 """Formats the output of `tiphys binlogs show`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Searches the binlog archive, and the cluster's own binlogs for the transactions that the archive lacks."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager

@@ -1,7 +1,5 @@
 """Finds the tables that a logged statement changes, and redacts credentials from its text."""
 
-from __future__ import annotations
-
 import re
 
 from steps.backups.binlogs.statements.statement import parse

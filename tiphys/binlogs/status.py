@@ -1,7 +1,5 @@
 """Formats the output of `tiphys binlogs status`, and the recoverable periods in `tiphys backups`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Summarizes the changes of a transaction, without row values."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from datetime import datetime

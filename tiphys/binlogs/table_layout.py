@@ -4,8 +4,6 @@ For the format, see `Table_map_event` in `libs/mysql/binlog/event/rows_event.h` 
 logs signedness and collations. It logs names, ENUM and SET values and the key only with binlog_row_metadata=FULL.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Formats text from a database for display in a terminal."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 

@@ -1,7 +1,5 @@
 """Parses the command options that select the time range to search or export."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

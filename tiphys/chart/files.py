@@ -7,8 +7,6 @@ They are in a library subchart. Helm stores a chart's own files with each releas
 the files of its subcharts.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from importlib.metadata import version

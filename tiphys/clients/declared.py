@@ -1,7 +1,5 @@
 """Reads the tiphys-clusters ConfigMap for the CLI."""
 
-from __future__ import annotations
-
 from steps.clients.kube.errors import NotFound
 from steps.cluster.model.policy.declared import CONFIG_MAP, Declarations
 from steps.cluster.model.resource import Cluster

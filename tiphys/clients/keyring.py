@@ -1,7 +1,5 @@
 """Reads the keys that encrypt backups, on the user's machine."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from contextlib import suppress

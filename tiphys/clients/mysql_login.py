@@ -1,7 +1,5 @@
 """The account with which the command line connects to a cluster's members."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from steps.clients.mysql.connection import Credentials

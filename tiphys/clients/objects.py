@@ -1,7 +1,5 @@
 """A Kubernetes client that reads, applies and deletes objects of any kind, using API discovery."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import signal

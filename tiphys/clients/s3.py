@@ -3,8 +3,6 @@
 If the Secret has no keys because the steps use a workload identity, the user's own AWS credentials are used.
 """
 
-from __future__ import annotations
-
 import atexit
 import re
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Finds the names of Secrets that depend on the values of an installation."""
 
-from __future__ import annotations
-
 from eventsources.scopes import ANNOTATION
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.metadata import Meta

@@ -1,7 +1,5 @@
 """The steps' Kubernetes client, with the kubeconfig of the command line and advice for a person in its errors."""
 
-from __future__ import annotations
-
 import copy
 import os
 import re

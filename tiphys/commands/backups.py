@@ -1,7 +1,5 @@
 """``tiphys backups``: the backups in the bucket, their age, verification and retention."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

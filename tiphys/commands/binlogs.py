@@ -1,7 +1,5 @@
 """``tiphys binlogs list``, ``show``, ``status`` and ``export``. The first two also read the cluster's own binlogs."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Callable, Iterable, Sequence

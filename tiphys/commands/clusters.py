@@ -1,7 +1,5 @@
 """``tiphys clusters``: the health, backups, recoverable period and last drill of each cluster."""
 
-from __future__ import annotations
-
 import gc
 import json
 from datetime import UTC, datetime

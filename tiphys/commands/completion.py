@@ -1,7 +1,5 @@
 """Shell completion of runbooks, parameters and clusters. Nothing is offered if the cluster cannot be read."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 import click

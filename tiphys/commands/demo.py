@@ -1,7 +1,5 @@
 """`tiphys demo`: start the local platform, deploy a cluster, and measure one failover."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

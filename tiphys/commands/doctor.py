@@ -1,7 +1,5 @@
 """``tiphys doctor``: check that a cluster meets Tiphys's requirements."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

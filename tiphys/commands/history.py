@@ -1,7 +1,5 @@
 """``tiphys history``: the changes to clusters, with their submitters and approvers."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict
 

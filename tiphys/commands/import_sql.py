@@ -1,7 +1,5 @@
 """``tiphys import``: upload a SQL file and start the runbook `import-sql`."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

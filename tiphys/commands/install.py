@@ -1,7 +1,5 @@
 """``tiphys install``: install Tiphys in a cluster with server-side apply."""
 
-from __future__ import annotations
-
 import itertools
 import sys
 import time

@@ -1,7 +1,5 @@
 """The options that `install`, `uninstall` and `doctor` share."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """``tiphys runbooks`` and ``tiphys runs``: list the workflow templates and runs in a cluster."""
 
-from __future__ import annotations
-
 import copy
 import json
 import sys

@@ -1,7 +1,5 @@
 """``tiphys notify``: test the destinations of notifications."""
 
-from __future__ import annotations
-
 import sys
 
 import click

@@ -1,7 +1,5 @@
 """``tiphys up``, ``down``, ``status`` and ``kubeconfig``: the local platform."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

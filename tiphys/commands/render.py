@@ -1,7 +1,5 @@
 """``tiphys render``: write the manifests and the Helm chart from workflows/, eventsources/ and sensors/."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """``tiphys submit, trigger, wait, resume, stop, terminate, logs, report``: start runs and follow them."""
 
-from __future__ import annotations
-
 import json
 import re
 import secrets

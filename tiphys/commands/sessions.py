@@ -1,7 +1,5 @@
 """``tiphys sessions``: who blocks whom in a cluster, read through the Kubernetes API without a workflow."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -1,7 +1,5 @@
 """``tiphys undelivered``: list accepted webhook, GitHub and calendar events that did not start a run."""
 
-from __future__ import annotations
-
 import json
 
 import click

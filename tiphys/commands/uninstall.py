@@ -1,7 +1,5 @@
 """``tiphys uninstall``: remove what `tiphys install` created."""
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Console output of the demo: stage headings, the result, and next steps."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """Starts the demo's runs on the local platform and waits for them quietly."""
 
-from __future__ import annotations
-
 import json
 import math
 import secrets

@@ -1,7 +1,5 @@
 """Reads the configuration of Argo Workflows controllers from their ConfigMaps."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

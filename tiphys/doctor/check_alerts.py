@@ -1,7 +1,5 @@
 """Checks the mapping from alerts to runbooks, so that an error in it is found before an alert fires."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from steps.clients.kube.api import Object

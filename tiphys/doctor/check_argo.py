@@ -3,8 +3,6 @@
 :mod:`workflows.building.overrides` has the settings that the templates do override.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Checks that the backup key exists if physical backups need it, or if the installation has used or requires one."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

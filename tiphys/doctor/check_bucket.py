@@ -1,7 +1,5 @@
 """Sends each kind of request that backups and recoveries need, under a temporary prefix."""
 
-from __future__ import annotations
-
 import os
 import secrets
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Checks the Kubernetes version, the required CRDs, the storage class and the namespace."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds keys that cannot be read in the ConfigMaps that users edit. Kubernetes passes no such key to a step."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from steps.clients.kube.config_maps import BinaryKeys, config_map_data

@@ -1,7 +1,5 @@
 """Checks that the controller of each dependency is running, and checks its version."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from dataclasses import dataclass, field

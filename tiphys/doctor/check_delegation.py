@@ -1,7 +1,5 @@
 """Checks that the admission policy is in force if the delegates' Roles exist, and that user names are stable."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Checks that the events accepted by Argo Events result in workflow runs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import closing, suppress

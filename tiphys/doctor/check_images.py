@@ -1,7 +1,5 @@
 """Checks the pull Secret of the step image."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from steps.clients.kube.api import Object

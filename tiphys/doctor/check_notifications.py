@@ -1,7 +1,5 @@
 """Checks the notification settings without sending anything."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from steps.clients.kube.errors import Forbidden, NotFound

@@ -1,7 +1,5 @@
 """Checks the requirements of the selected overlays: enough nodes, an ingress controller, and certificates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from steps.clients.kube.api import Object

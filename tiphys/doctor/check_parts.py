@@ -1,7 +1,5 @@
 """Reports how Tiphys is installed, and checks the optional parts and the artifact repository."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Checks that the namespace's ResourceQuotas and LimitRanges admit the pods of Tiphys, with server-side dry runs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import suppress

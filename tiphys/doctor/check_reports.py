@@ -1,7 +1,5 @@
 """Checks the Secret with which delegates read reports."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable, Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Uses access reviews to check that the user has every permission that an install needs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Checks for runs that are on a lost node, that hang, or that wait for another run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from steps.core.errors import StepError

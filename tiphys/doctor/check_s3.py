@@ -1,7 +1,5 @@
 """Checks that the S3 bucket is reachable from this machine with the steps' settings."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """Checks that the CronWorkflows of Tiphys start their runs, and that the calendar obeys its exclusion dates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from steps.clients.kube.api import Object

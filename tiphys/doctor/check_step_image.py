@@ -1,7 +1,5 @@
 """Checks that a pod can start from the step image, and that the image version matches the templates."""
 
-from __future__ import annotations
-
 import secrets
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Checks that each route of the installed webhook has its token."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

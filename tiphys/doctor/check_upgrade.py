@@ -1,7 +1,5 @@
 """Names the steps that an installation older than 0.10.0 needs before it is upgraded."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Results of the `tiphys doctor` checks."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import textwrap

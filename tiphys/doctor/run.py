@@ -1,7 +1,5 @@
 """Runs all cluster checks, in the order in which their problems should be fixed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The members of one cluster and what protects it, for `tiphys clusters NAME`."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass

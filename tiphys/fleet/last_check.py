@@ -1,7 +1,5 @@
 """Fills a row with what the last health check saw in the bucket, for a user who may not open the bucket."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from steps.backups.catalog.verifications import FAIL, PASS

@@ -1,7 +1,5 @@
 """Reads the InnoDBClusters, declared clusters, Workflows and S3 settings of one or all namespaces from Kubernetes."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The estimated recovery time of each cluster in `tiphys backups list`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from textwrap import wrap
 from typing import Any

@@ -1,7 +1,5 @@
 """The state of one cluster in the `tiphys clusters` table."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Derives a cluster's health and its last drill from Workflows and from the operator's status."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

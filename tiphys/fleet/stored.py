@@ -5,8 +5,6 @@ backups by name, because a backup's name contains its cluster and start time. It
 show the namespace. The name alone is not enough, because clusters in different namespaces can have the same name.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from bisect import bisect_left

@@ -1,7 +1,5 @@
 """Collects the rows for `tiphys clusters` concurrently. An error marks only the affected values as unknown."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress

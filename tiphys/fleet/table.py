@@ -1,7 +1,5 @@
 """Formats the `tiphys clusters` table for an 80-column terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from textwrap import wrap

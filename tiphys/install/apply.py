@@ -1,7 +1,5 @@
 """Applies an install plan in order, and reports each change."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor

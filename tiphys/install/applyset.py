@@ -4,8 +4,6 @@ Each member has a label with the set's ID, and a parent ConfigMap lists the kind
 individual objects, so an interrupted install cannot leave such a list out of date.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from collections.abc import Iterable

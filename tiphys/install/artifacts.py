@@ -5,8 +5,6 @@ workflow/artifactrepositories). The reference is therefore added at install time
 it, so that they keep working in namespaces with a default repository.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from steps.clients.kube.api import Object

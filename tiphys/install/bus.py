@@ -6,8 +6,6 @@ pkg/reconciler/eventbus/installer/jetstream.go: createConfigMap, createStatefulS
 their number of replicas and their size limit (pkg/eventbus/jetstream/base/jetstream.go: CreateStream).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from steps.clients.kube.api import Object

@@ -3,8 +3,6 @@
 Credentials are never printed, and never read from the command line, where other users of the machine can see them.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Formats an install plan as unified YAML diffs, with Secret values hidden."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Iterator
 from typing import Any

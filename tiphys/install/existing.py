@@ -1,7 +1,5 @@
 """Reads the existing objects in a namespace, from which an install derives its defaults."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from steps.clients.kube.api import Object

@@ -1,7 +1,5 @@
 """Configures the repository and pull Secret of the step image."""
 
-from __future__ import annotations
-
 import re
 from importlib.metadata import version
 from typing import Any

@@ -5,8 +5,6 @@ Workflow in each trigger. The CLI and the steps copy the label from the Workflow
 templates that have the label.
 """
 
-from __future__ import annotations
-
 import copy
 import re
 from collections.abc import Iterable

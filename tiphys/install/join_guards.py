@@ -1,7 +1,5 @@
 """Removes the join guard's events from the clusters, while Tiphys can still run a step that reaches their members."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from steps.clients.kube.api import Object

@@ -4,8 +4,6 @@ It runs the same install commands that `tiphys doctor` suggests. It has not been
 build environment lacks.
 """
 
-from __future__ import annotations
-
 import argparse
 import secrets
 import shlex

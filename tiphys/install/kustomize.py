@@ -3,8 +3,6 @@
 Unsupported fields are errors. A test compares the output with `kubectl kustomize`.
 """
 
-from __future__ import annotations
-
 import functools
 import pickle
 import re

@@ -1,7 +1,5 @@
 """The summary printed after an install: installed parts, webhook usage, and how to opt clusters in."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from steps.clients.kube.api import Object

@@ -4,8 +4,6 @@ The ClusterRoleBindings are the only record of a grant. If the grant were record
 team could edit that ConfigMap and receive the permissions at an administrator's next upgrade.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object

@@ -1,7 +1,5 @@
 """The order in which objects are applied, with dependencies first. They are deleted in reverse order."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tiphys.install import parts

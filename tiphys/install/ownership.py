@@ -1,7 +1,5 @@
 """Decides whether an existing object belongs to Tiphys, so that an install never overwrites a team's own objects."""
 
-from __future__ import annotations
-
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
 from tiphys.clients.objects import ObjectClient, display_name

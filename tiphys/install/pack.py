@@ -1,7 +1,5 @@
 """Builds the objects that an install applies, from this version's manifests and the selected overlays."""
 
-from __future__ import annotations
-
 import copy
 import json
 import re

@@ -1,7 +1,5 @@
 """The parts of Tiphys that can be installed separately."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from steps.clients.kube.metadata import Meta

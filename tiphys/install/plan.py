@@ -1,7 +1,5 @@
 """Computes the changes that an install would make, using server-side dry runs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Applies the values for pods to the objects of an installation, as charts/tiphys/templates/_pods.tpl does."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Waits for the EventBus, EventSources, Sensors and backup gateway of an install."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from steps.clients.kube.api import Object

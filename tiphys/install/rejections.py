@@ -5,8 +5,6 @@ On such a bus, a Sensor may refer to an event only once (``validateDependencies`
 Sensor. The chart cannot always read the bus, so this does not depend on its type.
 """
 
-from __future__ import annotations
-
 import copy
 
 from steps.clients.kube.api import Object

@@ -1,7 +1,5 @@
 """Uninstalls Tiphys by deleting only the objects that the install created."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Copies the settings for encryption, addressing and keys to the artifact repository, where Argo uploads reports."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 import yaml

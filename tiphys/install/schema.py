@@ -1,7 +1,5 @@
 """The JSON schema of the chart's values. charts/tiphys/values.yaml describes each value."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Derives the installation options from the command line, the saved options and the state of the namespace."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from steps.clients.kube.errors import Forbidden, NotFound

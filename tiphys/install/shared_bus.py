@@ -9,8 +9,6 @@ Anyone who can create a pod, an EventSource or a Sensor in the shared namespace 
 every team's ServiceAccount. Only administrators should have that access, and Tiphys does not grant it.
 """
 
-from __future__ import annotations
-
 import copy
 import hashlib
 import re

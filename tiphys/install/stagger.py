@@ -4,8 +4,6 @@ The offset is a hash of the namespace name. The hash is Adler-32, because the He
 Helm provides `adler32sum`.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable
 

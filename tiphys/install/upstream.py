@@ -1,7 +1,5 @@
 """The dependencies of Tiphys, with their reference versions, minimum versions and install commands."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

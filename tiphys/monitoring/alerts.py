@@ -1,7 +1,5 @@
 """Example alerts on the Tiphys metrics, rendered as a PrometheusRule."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The Grafana dashboard for verdicts, write downtime, lost writes, backups, runs and cluster health."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass

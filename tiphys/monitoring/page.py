@@ -1,7 +1,5 @@
 """Generates docs/metrics.md, which describes the metrics, the dashboard and the alerts."""
 
-from __future__ import annotations
-
 from tiphys.monitoring.alerts import ALERTS
 from workflows.building.metrics import METRICS
 

@@ -1,7 +1,5 @@
 """PromQL builders that accept only the metric names and labels that the templates emit, and the shared queries."""
 
-from __future__ import annotations
-
 from steps.backups.status.max_age import BACKUP_DUE_HOURS
 from steps.orchestration.inspection.outputs import NO_BACKUP
 from workflows.building.metrics import METRICS

@@ -1,7 +1,5 @@
 """Draws the steps of a rendered template as text, which GitHub and the manual's site show without a script."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from textwrap import wrap
 

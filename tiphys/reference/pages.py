@@ -1,7 +1,5 @@
 """Generates the reference pages of the runbooks, the command line, the log events and the settings."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterable, Iterator
 from importlib.resources import files

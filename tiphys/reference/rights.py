@@ -1,7 +1,5 @@
 """Generates docs/rights.md, which lists each ServiceAccount's RBAC permissions."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Formats the output of `tiphys backups` as a table, a detail page, or JSON-serializable values."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Follows a run, showing a live tree on a terminal or one line per change otherwise."""
 
-from __future__ import annotations
-
 import math
 import sys
 import time

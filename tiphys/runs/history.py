@@ -1,7 +1,5 @@
 """Reads and formats the records that `tiphys history` lists."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 

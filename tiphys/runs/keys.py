@@ -1,7 +1,5 @@
 """Idempotency keys: the run that a key names, and the one request to which that run belongs."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Mapping

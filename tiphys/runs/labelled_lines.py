@@ -1,7 +1,5 @@
 """Fits a list of labels and values into a terminal."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Formats the output of `tiphys templates` and `tiphys runs`."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Mapping, Sequence

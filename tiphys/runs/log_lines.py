@@ -1,7 +1,5 @@
 """Parses the steps' JSON log lines and formats them for display."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator

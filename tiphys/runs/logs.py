@@ -1,7 +1,5 @@
 """Reads the logs of a run's steps in start order, labelling each line with its step."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Downloads a run's report files from S3."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Formats the result of a finished run for a terminal. Programs read the table of `following.summary` instead."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from dataclasses import replace

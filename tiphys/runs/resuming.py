@@ -3,8 +3,6 @@
 The patches follow workflow/util/util.go in Argo 4.1.2. They do not need Argo Server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from steps.clients.kube.api import Object

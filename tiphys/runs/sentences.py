@@ -1,7 +1,5 @@
 """Says in words what a run did, for the runbooks whose result is only a set of outputs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 

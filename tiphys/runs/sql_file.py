@@ -1,7 +1,5 @@
 """Reads a local SQL file for `tiphys import`, and replaces its `source` commands with the files that they name."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Reads status messages from the logs of a run's steps. Argo itself records only their phase and exit status."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass, field
 from textwrap import fill

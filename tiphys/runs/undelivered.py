@@ -1,7 +1,5 @@
 """Lists and deletes dead letters, the records of accepted events that did not start a run."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

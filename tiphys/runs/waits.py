@@ -1,7 +1,5 @@
 """Reads why runs wait: for which other run, or for which lost node."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """Calls a runbook's webhook, with an idempotency key that makes retries safe."""
 
-from __future__ import annotations
-
 import base64
 import json
 import urllib.error

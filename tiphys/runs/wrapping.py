@@ -1,7 +1,5 @@
 """Wraps the messages of runs, and keeps the commands in them on one line, so that they can be pasted."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 

@@ -1,7 +1,5 @@
 """The approval form, and the preflight step that can ask for it."""
 
-from __future__ import annotations
-
 from hera.workflows import Container, Parameter, Step, Steps, Suspend
 from hera.workflows.models import SuppliedValueFrom, ValueFrom
 

@@ -3,8 +3,6 @@
 Argo takes only that template from the runbook, so it has its own account, volume and security settings.
 """
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 from hera.workflows.models import Inputs, Outputs, Parameter, Template, ValueFrom, WorkflowSpec
 

@@ -3,8 +3,6 @@
 This module uses only the step's declaration (:mod:`steps.core.declare`), not its implementation.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from collections.abc import Mapping, Sequence

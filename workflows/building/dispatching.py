@@ -1,7 +1,5 @@
 """Builder for the templates that the Sensor `alerts` starts."""
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 from hera.workflows.models import TTLStrategy
 

@@ -4,8 +4,6 @@ Each pod adds 8 to 10 s to a run, because Argo's controller reconciles a workflo
 (`DEFAULT_REQUEUE_TIME`). The templates therefore skip steps that have no work and use as few pods as possible.
 """
 
-from __future__ import annotations
-
 from hera.workflows import Container, Steps
 from hera.workflows.models import ContinueOn, EnvVar
 from hera.workflows.models import Parameter as ParameterModel

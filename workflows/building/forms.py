@@ -4,8 +4,6 @@ Argo's form is a single column without headings, so a group's name is shown in e
 tooltip).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from hera.workflows.models import Parameter

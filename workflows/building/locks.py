@@ -7,8 +7,6 @@ run's mutex, a slot of `max-concurrent-runs`, the mutex of the work. None of the
 A template has one lock, so each further lock needs a Steps template around it, which is called a level here.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence, Set
 

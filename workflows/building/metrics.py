@@ -8,8 +8,6 @@ Outputs are read with expressions that tolerate missing values. Argo substitutes
 so a missing variable would cause a MetricsError even if the condition is false.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -5,8 +5,6 @@ A hook would therefore delay an exit handler that undoes the run's changes. If a
 is added at the end of that handler. Otherwise the step is added as a hook.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from hera.workflows import Container

@@ -4,8 +4,6 @@ The controller merges its `workflowDefaults` into every run, and their `template
 field (Argo Workflows, workflow/util/merge.go). An inherited field can be overridden but not unset.
 """
 
-from __future__ import annotations
-
 from hera.workflows import WorkflowTemplate
 from hera.workflows.models import (
     Backoff,

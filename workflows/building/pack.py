@@ -1,7 +1,5 @@
 """Builds a runbook's WorkflowTemplate from its declaration, with its steps' options as the form in the Argo UI."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterable
 

@@ -6,8 +6,6 @@ of the answer is a global output, which all later steps read. A runbook that has
 one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from hera.workflows import WorkflowTemplate

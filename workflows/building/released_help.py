@@ -5,8 +5,6 @@ that has a different one (`matchExistingMetric` in workflow/metrics/metrics_cust
 metric after an upgrade, and in every namespace that shares a controller with another version.
 """
 
-from __future__ import annotations
-
 RELEASED_HELP = {
     "tiphys_backup_bytes": "Bytes of the last full backup in the bucket.",
     "tiphys_backup_duration_seconds": "Seconds that the last full backup took.",

@@ -1,7 +1,5 @@
 """Adds the exit handler that rolls a run back, and skips it if the run cannot have changed anything."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import PurePosixPath
 

@@ -4,8 +4,6 @@ Each CronWorkflow refers to a WorkflowTemplate, because a controller with `templ
 templates. The CronWorkflows have no `cluster` parameter. Instead, a step lists the clusters that have opted in.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from hera.workflows import CronWorkflow, Parameter, WorkflowTemplate

@@ -4,8 +4,6 @@ Argo adds `init` and `wait` containers to each pod, with a security context and 
 configuration. Tiphys does not manage the controller, so the templates patch these containers.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -6,8 +6,6 @@ Every container has CPU and memory limits, because a ResourceQuota on limits rej
 uses one core at a time, so a CPU limit of 1 hardly slows a step. Steps that measure or compress get more.
 """
 
-from __future__ import annotations
-
 from hera.workflows.models import Quantity, ResourceRequirements
 
 EXECUTOR_MIB = 32

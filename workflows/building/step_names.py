@@ -1,7 +1,5 @@
 """Renames a step of a built template, because the Argo UI labels each node with the name of its step."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

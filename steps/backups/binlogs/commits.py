@@ -4,8 +4,6 @@ A transaction has the same original commit time on every member, to the microsec
 therefore mean different transactions.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime
 from itertools import islice

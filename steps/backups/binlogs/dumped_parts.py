@@ -4,8 +4,6 @@ A dump has the GTID of a prepared part, but not its rows, so the restored server
 rows stay locked until that commit. They can therefore be sent in its place, as an XA COMMIT ONE PHASE.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Finds the time from which a copy lacks a member's transactions."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime
 

@@ -4,8 +4,6 @@ A group reuses GTIDs after `RESET BINARY LOGS AND GTIDS`, after its volumes are 
 forced on a member that is behind. Only the primary is used to detect this, because a secondary may lag or diverge.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Presents a member's own binary log as binlog pieces, so that a replay can use transactions that are not archived."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Generator, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Reads the binary log state of a group's members, and chooses the member to stream from."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

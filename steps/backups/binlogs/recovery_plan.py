@@ -1,7 +1,5 @@
 """Plans a point-in-time recovery by choosing a backup and the archived transactions to replay on it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 A summary only saves time. If it is missing, unreadable or for other inputs, the pass reads every transaction.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import zlib

@@ -1,7 +1,5 @@
 """Finds the binlog pieces around a time. Backups limit the search, because commit times can be out of order."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Sequence
 from contextlib import closing
 from datetime import UTC, datetime

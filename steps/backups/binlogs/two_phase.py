@@ -4,8 +4,6 @@ The binary log has such a transaction twice, with two GTIDs. The prepared part h
 only XA COMMIT or XA ROLLBACK. The rows stay locked in between, so no other transaction changes them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from enum import StrEnum

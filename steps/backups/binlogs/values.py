@@ -1,7 +1,5 @@
 """Parsers for parameters that hold a time or GTIDs."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """The dependency of a differential backup on its base."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

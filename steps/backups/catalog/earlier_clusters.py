@@ -3,8 +3,6 @@
 Manifests do not identify their cluster, but each new group has a new UUID in its GTIDs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from steps.backups.catalog.keep import released_key

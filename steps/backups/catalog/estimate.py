@@ -1,7 +1,5 @@
 """Estimates the duration of a recovery from the times that verifications have measured."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

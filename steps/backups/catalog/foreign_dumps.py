@@ -4,8 +4,6 @@ These dumps have no ``tiphys.json``. Their own metadata is checked (``@.done.jso
 they have no SHA-256 checksums, so a changed value in a row is not detected.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

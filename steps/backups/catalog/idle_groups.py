@@ -3,8 +3,6 @@
 The retention rules apply to each group separately, so they keep such a group and all later binlogs until its release.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

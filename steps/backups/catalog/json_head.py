@@ -1,7 +1,5 @@
 """Parses the leading fields of a truncated JSON object, to avoid downloading all of a large tiphys.json."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -4,8 +4,6 @@ A request is stored beside the backup's verifications, so the catalog needs no f
 not end in ``.json``, so that releases before 0.7.0 do not read it as a verification.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass

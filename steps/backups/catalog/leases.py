@@ -8,8 +8,6 @@ A recovery continues without a lease if the bucket refuses writes. It fails if p
 but loses nothing, because it replaces live tables only after it has loaded and verified all rows.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

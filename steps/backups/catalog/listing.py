@@ -3,8 +3,6 @@
 Manifests are read concurrently. Only the start of each ``tiphys.json`` is read, because the file can be megabytes long.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -4,8 +4,6 @@ Tiphys writes the manifest last, but a copy of the bucket can receive it first. 
 of the manifest, so it is made only for backups that are about to be chosen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 

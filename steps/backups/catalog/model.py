@@ -1,7 +1,5 @@
 """The catalog and its entries. Other packages import them from `listing`, which reads them from a bucket."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Determines whether Tiphys started an unfinished backup, and in which namespace and installation."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

@@ -8,8 +8,6 @@ addition to all these, so it displaces none of them. So is the last good backup 
 name, up to `max-age-days`. A released backup can also be displaced by newer backups of other kinds and selections.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, fields, replace

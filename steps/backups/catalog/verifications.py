@@ -1,7 +1,5 @@
 """Reads the results that backup verifications store in the bucket."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ because duplicate rows would cancel out under XOR. Rows are encoded unambiguousl
 independent of the dump format, so that a bug in the dump's encoding shows up as a mismatch.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Compares the object definitions in a backup with those that the restored server reports."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import groupby

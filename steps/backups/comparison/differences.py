@@ -1,7 +1,5 @@
 """Lists the differences between a source cluster and its recovered copy, and notes which are expected."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator

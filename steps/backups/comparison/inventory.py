@@ -1,7 +1,5 @@
 """Reads a server's definitions and accounts, on the source and on the recovered copy, and compares the accounts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

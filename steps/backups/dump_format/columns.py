@@ -6,8 +6,6 @@ also written in Base64 if its character set does not round-trip through UTF-8. O
 example, would be restored as a different character.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterable, Sequence

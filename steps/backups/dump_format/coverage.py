@@ -1,7 +1,5 @@
 """Determines which objects a dump's filters left out, so that a restore with `replace` leaves them in place."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ Files must be split on the client, because the server takes one statement at a t
 the mysql client.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

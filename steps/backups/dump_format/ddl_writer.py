@@ -1,7 +1,5 @@
 """Generates the SQL files of a backup in the format that MySQL Shell writes and its loader parses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Derives from a dump's accounts the locked ones without which its views and stored programs cannot run."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

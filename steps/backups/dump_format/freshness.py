@@ -1,7 +1,5 @@
 """The time of a backup's data, from which its age is counted."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime

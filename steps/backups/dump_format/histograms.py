@@ -1,7 +1,5 @@
 """Reads which columns have a histogram. The histogram data is not dumped, because a restore recomputes it."""
 
-from __future__ import annotations
-
 from steps.backups.dump_format.columns import as_text
 from steps.backups.dump_format.layout import Histogram
 from steps.clients.mysql.connection import Connection, query

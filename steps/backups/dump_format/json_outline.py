@@ -5,8 +5,6 @@ The last two list the containers in the order in which they open in the text. A 
 ``-``, and a container as its opening bracket and its length. ``{"a": [1, null], "b": 2}`` has ``{2 [2. .-``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from itertools import islice

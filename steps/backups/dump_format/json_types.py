@@ -5,8 +5,6 @@ MySQL stores DECIMAL, temporal and binary values in a document with their types,
 scalar except null, in the order of the text. It ends at the last typed value, so an ordinary document has an empty one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator
 

@@ -4,8 +4,6 @@ Values of integer columns are ``int``, and all others are ``str``. Text and bina
 column's own character set, which avoids conversion. Decimal and temporal values use the server's text format.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -25,8 +25,6 @@ Each entry is an 8-byte big-endian offset into the uncompressed rows. This is My
 (``modules/util/dump/dump_writer.cc``). Its loader reads only the last entry.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

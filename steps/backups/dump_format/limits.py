@@ -1,7 +1,5 @@
 """Names the objects that a dump does not hold exactly."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """``tiphys.json``, the manifest of a backup. It is written last, and a backup without it is incomplete."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Mapping

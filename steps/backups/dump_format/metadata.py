@@ -1,7 +1,5 @@
 """Reads and validates all metadata of a dump, and builds the restore plan before anything is changed."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

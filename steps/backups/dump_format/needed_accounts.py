@@ -1,7 +1,5 @@
 """Chooses the accounts that go with some of a server's schemas. Each account is named as ``user@host``."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from steps.backups.dump_format.columns import as_text

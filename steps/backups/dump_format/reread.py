@@ -3,8 +3,6 @@
 `verify-backup` uses this to compare a restored table with the backup. The output must have the chunk's `RowHash`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from steps.backups.documents import InvalidDump

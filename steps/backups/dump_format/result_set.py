@@ -4,8 +4,6 @@ Lines are built on the client, because building them with CONCAT would triple th
 through fixed-size buffers. The parser in ``rows.lua`` is fifteen times as fast as a Python loop.
 """
 
-from __future__ import annotations
-
 import ctypes
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

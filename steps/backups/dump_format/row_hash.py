@@ -1,7 +1,5 @@
 """The hash of a chunk's uncompressed rows, with which `verify-backup` compares a restored table."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 The server sends separate columns, and :mod:`steps.backups.dump_format.result_set` converts them to lines.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

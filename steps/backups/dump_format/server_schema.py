@@ -1,7 +1,5 @@
 """Reads the schemas, tables, views, stored programs and accounts that a backup will contain."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from functools import cached_property

@@ -1,7 +1,5 @@
 """A common interface for reading a dump from a local directory or an S3 prefix."""
 
-from __future__ import annotations
-
 import io
 import os
 import posixpath

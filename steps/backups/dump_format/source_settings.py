@@ -4,8 +4,6 @@ The variables listed here are applied before a load. All are switches, numbers o
 are recorded for a restore with `like`, without any value that could be a secret.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import asdict, dataclass, field

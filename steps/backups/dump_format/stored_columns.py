@@ -4,8 +4,6 @@ For a TIMESTAMP column ``at``, ``day DATE AS (DATE(at)) STORED`` holds the date 
 recomputes the column, so it must use the same time zone. The server does not record that zone, so we try candidates.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator, Sequence

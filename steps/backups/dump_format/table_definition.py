@@ -1,7 +1,5 @@
 """Reads a table's definition without the server's lossy character set conversion."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 

@@ -5,8 +5,6 @@ A session that sets `gtid_next` owns that GTID. An applier that reaches the tran
 commit order. Unlike STOP REPLICA, this leaves nothing to undo if the step is killed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 

@@ -1,7 +1,5 @@
 """Writes a complete backup. One connection dumps the DDL, the others dump rows, and `tiphys.json` is written last."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ Reading all types costs the server about seven times as much as reading the docu
 on their way to the bucket, and the server is first asked only about the paths at which a value could be typed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice, repeat
 from pathlib import Path

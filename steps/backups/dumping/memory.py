@@ -1,7 +1,5 @@
 """Derives the number of connections and the upload part size from a backup's memory limit."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from steps.core.errors import BadParameters

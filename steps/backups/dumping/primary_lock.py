@@ -3,8 +3,6 @@
 A backup's consistency does not depend on this lock, so it can be released at any time.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager

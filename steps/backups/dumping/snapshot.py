@@ -13,8 +13,6 @@ The global read lock, the usual method, is never acquired. Its flush makes every
 longest-running statement, even after the lock request has timed out.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -1,7 +1,5 @@
 """Chooses the member from which a dump reads."""
 
-from __future__ import annotations
-
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import BadParameters, Temporary
 

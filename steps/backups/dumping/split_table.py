@@ -5,8 +5,6 @@ binary, temporal, decimal or composite), the server scans the index to find each
 is yielded as soon as it is known, so that other readers can start during the scan.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 

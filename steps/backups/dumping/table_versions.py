@@ -3,8 +3,6 @@
 MySQL reports a rebuilt table with error 1412, but not swapped tables, exchanged partitions or an instant ALTER TABLE.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections import defaultdict

@@ -3,8 +3,6 @@
 A secondary applies transactions in order, so it applies nothing while one DDL statement waits for a lock.
 """
 
-from __future__ import annotations
-
 import secrets
 import threading
 import time

@@ -1,7 +1,5 @@
 """The reader threads of a backup and their task queue, which serves the largest tables and chunks first."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ The request is never granted, because a statement of our own sleeps with a confl
 can be withdrawn at any time, however long the clients' statements run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import AbstractContextManager, contextmanager

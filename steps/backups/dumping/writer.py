@@ -1,7 +1,5 @@
 """Writes the files of a backup, compressing chunks as they stream and recording sizes and checksums."""
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 import threading

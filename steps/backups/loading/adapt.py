@@ -1,7 +1,5 @@
 """Adapts the definitions of tables and stored programs that the target server would otherwise reject."""
 
-from __future__ import annotations
-
 import re
 
 from steps.backups.binlogs.statements.definition import Definition, create_definition

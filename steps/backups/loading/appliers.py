@@ -1,7 +1,5 @@
 """Notices if a secondary has left the group because it could not apply a load."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Streams the rows of a chunk file: decompresses them, verifies them and splits them into batches."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import re

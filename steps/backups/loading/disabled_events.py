@@ -3,8 +3,6 @@
 The status is stored with the event, so it is replicated to all members and survives restarts.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Any, NamedTuple

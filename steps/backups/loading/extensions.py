@@ -4,8 +4,6 @@ INSTALL is not replicated, and secondaries reject it. Extensions are therefore i
 cluster, and clones of that server inherit them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

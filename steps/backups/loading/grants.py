@@ -1,7 +1,5 @@
 """Restores the privileges of accounts, without ever granting more than they had on the source."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import groupby

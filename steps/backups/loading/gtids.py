@@ -6,8 +6,6 @@ outage that the operator would try to repair. Each GTID is therefore committed a
 usual way to skip a GTID, and replicates to every member.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 

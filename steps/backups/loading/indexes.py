@@ -10,8 +10,6 @@ The foreign keys that use a deferred index are deferred too. The following index
 The order of a table's indexes is preserved, because the optimizer picks the first of two equally good indexes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ Before each batch, its documents with typed values are built in temporary tables
 Each row is therefore inserted once, and generated columns, indexes and constraints see only the exact document.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections import defaultdict
 from collections.abc import Iterator, Mapping

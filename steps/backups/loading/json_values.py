@@ -1,7 +1,5 @@
 """Turns the text and the type codes of a JSON document into the SQL that rebuilds it."""
 
-from __future__ import annotations
-
 import base64
 import functools
 import json

@@ -4,8 +4,6 @@ The restore continues without these objects and reports them at the end. The lis
 still available to a resumed or repeated restore.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Iterable, Mapping, Sequence

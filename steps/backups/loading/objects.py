@@ -1,7 +1,5 @@
 """Creates the schemas, tables, views, routines, triggers, events and accounts of a dump."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

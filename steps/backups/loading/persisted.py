@@ -1,7 +1,5 @@
 """Gives the members of a new cluster the variables that its source had from SET PERSIST."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The option READ ONLY of a schema. SHOW CREATE DATABASE writes it as a comment, which has no effect in a dump."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Removes row values from MySQL's error messages, so that the messages can be logged."""
 
-from __future__ import annotations
-
 import re
 
 _QUOTED_VALUE = re.compile(r"\b(?:entry|record|string:?|value:?) '")

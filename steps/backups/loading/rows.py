@@ -4,8 +4,6 @@ Each table is loaded in its own session time zone.
 The load recomputes stored generated columns. To get the original values, it must use the original time zone.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping

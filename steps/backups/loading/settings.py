@@ -1,7 +1,5 @@
 """Applies the source server's settings to the target before the load, or refuses an incompatible target."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial

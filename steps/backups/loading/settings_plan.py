@@ -1,7 +1,5 @@
 """Pure functions that compare the source server's settings in a backup with the target server's settings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

@@ -4,8 +4,6 @@ InnoDB sorts in `tmpdir`, which is on the node's root disk. If that fills up, th
 whose ALTER TABLE fails leaves the group.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable

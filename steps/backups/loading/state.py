@@ -4,8 +4,6 @@ A chunk's progress is updated in the same transaction as its rows, so the two st
 is complete only when its phase is ``done``.
 """
 
-from __future__ import annotations
-
 import json
 import uuid
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The ``LOAD DATA`` statements for a table's chunks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 A secondary's applier ignores the setting of the session that created such a table. It fails, and leaves the group.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 

@@ -1,7 +1,5 @@
 """Creates a plan's tables, loads and counts their rows, and adds their indexes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby

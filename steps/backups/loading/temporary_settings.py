@@ -4,8 +4,6 @@ The changes are persisted. Otherwise a server that restarts would run scheduled 
 reconnected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ A server does not start if its option file names a zone that its time zone table
 source's tables only after a clone. The zone is therefore kept in an annotation, and set with SET PERSIST.
 """
 
-from __future__ import annotations
-
 from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import on_members
 from steps.clients.kube.api import Object

@@ -11,8 +11,6 @@ clone that is taken after they are written. Three safeguards ensure that no memb
    tables.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ Each commit that changes the parent of a foreign key clears the whole table. Aft
 commits would take several times as long.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial

@@ -4,8 +4,6 @@ Each data object has an index, and one directory says which index covers each pa
 keeps only the directory and a few indexes in memory.
 """
 
-from __future__ import annotations
-
 import struct
 from bisect import bisect_right
 from collections.abc import Callable

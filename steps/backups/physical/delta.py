@@ -3,8 +3,6 @@
 Only content is compared. Page LSNs would miss changes after a data directory has been reset to an earlier copy.
 """
 
-from __future__ import annotations
-
 import ctypes
 import struct
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ Clients must use TLS and the donor's password. A recipient reports its own progr
 with the same address and password can continue an interrupted clone.
 """
 
-from __future__ import annotations
-
 import secrets
 import socket
 import ssl

@@ -8,8 +8,6 @@ monitoring session holds `MONITOR_LOCK`. The server ends the monitoring session 
 session is abandoned if only `CLONE_LOCK` is held.
 """
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import Connection, kill_session, query
 from steps.clients.mysql.error_numbers import UNKNOWN_SESSION, suppress_mysql
 from steps.cluster.health.named_locks import take_named_lock

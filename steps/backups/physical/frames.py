@@ -4,8 +4,6 @@ A skippable zstd frame precedes each of them, and gives its clone chunk number a
 a chunk without decompressing it.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Checks a donor before a physical backup, and aborts a running backup that would harm the donor."""
 
-from __future__ import annotations
-
 from steps.backups.physical.protocol import Stage
 from steps.backups.physical.recorder import Recorder
 from steps.clients.mysql.connection import Connection, query, quoted

@@ -5,8 +5,6 @@ in MySQL 9.7). A clone therefore fails with error 1025 if a table moved to a sch
 that, such a file is announced in its final directory, under a temporary name that its last rename replaces.
 """
 
-from __future__ import annotations
-
 import posixpath
 import queue
 import struct

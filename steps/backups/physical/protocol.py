@@ -5,8 +5,6 @@ After an ordinary login, COM_CLONE switches the connection to this protocol, in 
 `descriptor_kind` rejects every layout that this module does not know.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 import struct

@@ -4,8 +4,6 @@ Each connection has a thread that receives, compresses, encrypts and uploads its
 donor waits for every upload. The caller can use `Recorder.stalled_seconds` to abort the backup if an upload stalls.
 """
 
-from __future__ import annotations
-
 import ssl
 import struct
 import threading

@@ -3,8 +3,6 @@
 Each object is an encrypted sequence of frames, which hold the clone's packets.
 """
 
-from __future__ import annotations
-
 import base64
 import io
 import json

@@ -1,7 +1,5 @@
 """Turns a physical backup into a data directory, as ``CLONE ... DATA DIRECTORY`` would, but without a server."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import struct

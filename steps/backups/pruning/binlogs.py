@@ -13,8 +13,6 @@ because that search would get slower as the archive grows. An orphaned file is d
 same number.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

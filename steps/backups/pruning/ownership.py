@@ -3,8 +3,6 @@
 Other namespaces can use the same cluster name, and other Kubernetes clusters can also use the same namespace name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass

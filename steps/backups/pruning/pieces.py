@@ -6,8 +6,6 @@ The search starts at the oldest piece, so it reads few manifests of the pieces t
 manifests from bundles if possible. A bundle is one object with copies of many manifests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 

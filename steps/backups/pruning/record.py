@@ -1,7 +1,5 @@
 """The record that each installation's prune runs keep about a cluster. It outlives the InnoDBCluster."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from datetime import datetime

@@ -9,8 +9,6 @@ A full bucket has no room for the copy. An interrupted deletion then leaves an u
 deletes like any other.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Chooses the binary log files that a member can purge. This module does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Reads the members' binary log files and the positions of everything that may need them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass, field

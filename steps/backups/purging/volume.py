@@ -4,8 +4,6 @@ SQL is not sufficient. It does not report the files' times, and on a full disk S
 a blocked write holds.
 """
 
-from __future__ import annotations
-
 import base64
 from dataclasses import dataclass
 from pathlib import PurePosixPath

@@ -3,8 +3,6 @@
 Conflicts are detected before any rows are loaded. If the user accepts them, they are skipped during the replay.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import replace

@@ -7,8 +7,6 @@ of statements that changed no data, such as DROP TABLE IF EXISTS for a missing t
 again, after the transactions that followed them. If only such statements are lost, they run again in the right order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 

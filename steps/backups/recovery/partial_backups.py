@@ -1,7 +1,5 @@
 """Keeps `backup=latest` from silently choosing a backup that was made with `include` or `exclude`."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from contextlib import suppress

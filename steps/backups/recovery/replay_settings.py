@@ -3,8 +3,6 @@
 The source may have run a statement with more permissive settings, which the binary log does not record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

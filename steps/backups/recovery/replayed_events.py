@@ -3,8 +3,6 @@
 A replica stores REPLICA_SIDE_DISABLED for such an event, so only the archived statement shows whether it was enabled.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Resumable point-in-time recovery, which loads a backup and then replays transactions from the binlog archive."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from dataclasses import asdict, replace

@@ -1,7 +1,5 @@
 """Checks that a binlog archive is up to date with its source cluster, if that cluster still exists."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

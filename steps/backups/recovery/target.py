@@ -1,7 +1,5 @@
 """Parses the options of a point-in-time recovery and builds its plan."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing, suppress

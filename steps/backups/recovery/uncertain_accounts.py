@@ -1,7 +1,5 @@
 """Finds the accounts whose privileges may be wrong after a replay, because the source may have changed a setting."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Loads a new cluster while it has one server, and then adds the others as clones, so rows are applied only once."""
 
-from __future__ import annotations
-
 import threading
 import time
 

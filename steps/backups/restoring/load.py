@@ -1,7 +1,5 @@
 """Runs a restore: checks the preconditions, runs each phase, and rolls back after a permanent failure."""
 
-from __future__ import annotations
-
 import dataclasses
 import re
 import time

@@ -1,7 +1,5 @@
 """Finds the primary that a load writes to, and repeats the work on the new primary after a failover."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import replace as replaced

@@ -1,7 +1,5 @@
 """Decides whether a restore resumes an earlier one, starts over or is refused. This module does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from steps.backups.dump_format.metadata import RestorePlan

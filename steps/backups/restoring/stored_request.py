@@ -4,8 +4,6 @@ The parameters are stored in the target cluster when the load begins. A cluster 
 an annotation from the start, because its servers cannot store anything yet.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from typing import Any

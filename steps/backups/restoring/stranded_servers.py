@@ -6,8 +6,6 @@ try again until the pod changes (``on_pod_event`` in 9.1.0-2.2.2). This module t
 annotates the pod to make the operator retry.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """Finds the unfinished restores of a cluster, and refuses to back up the partial data that they left."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

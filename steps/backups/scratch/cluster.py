@@ -9,8 +9,6 @@ journal (:mod:`steps.cluster.locks.journal`) before it is created, and stays the
 finalizer would not work, because Oracle's operator overwrites the list of finalizers (cluster_api.py, 9.1).
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 from collections.abc import Collection, Mapping

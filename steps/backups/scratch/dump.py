@@ -1,7 +1,5 @@
 """The temporary dump that carries tables between another server and a live cluster."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import AbstractContextManager

@@ -1,7 +1,5 @@
 """Gives a scratch cluster the value `commonLabels`, which a namespace's admission policy may require."""
 
-from __future__ import annotations
-
 import json
 import os
 

@@ -1,7 +1,5 @@
 """Gives a server the settings and the named time zones of another one."""
 
-from __future__ import annotations
-
 from steps.backups.dump_format.source_settings import LIMITS, RESULTS, read_variables
 from steps.backups.loading.temporary_settings import typed
 from steps.clients.mysql.connection import Connection, query

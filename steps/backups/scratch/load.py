@@ -1,7 +1,5 @@
 """Restores a backup into a scratch cluster."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from steps.backups.catalog.leases import read_lease

@@ -1,7 +1,5 @@
 """The records that verification steps pass to each other and to the report, one JSON file per step."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import types

@@ -1,7 +1,5 @@
 """Runs a point-in-time recovery on the restored backup, using the same code as `restore until=...`."""
 
-from __future__ import annotations
-
 import os
 import time
 from dataclasses import asdict, replace

@@ -1,7 +1,5 @@
 """Selects the spec fields that a scratch cluster inherits from its source cluster."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Checks how recently a cluster was backed up and how recently a backup passed verification."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import closing, suppress

@@ -1,7 +1,5 @@
 """Health checks for the binlog archive and for leftovers from a point-in-time recovery."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The status of a cluster's binlog archive: its lag, and whether it can be fully replayed from a backup."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -4,8 +4,6 @@ The backup of such a member leaves a receipt, because most steps cannot read the
 data, which is the only kind of object that a backup may create and that every diagnosis may read.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """Checks for backups that pruning keeps indefinitely."""
 
-from __future__ import annotations
-
 from steps.backups.catalog.idle_groups import idle_groups
 from steps.backups.catalog.model import Catalog
 from steps.cluster.health.finding import WARNING, Finding, first

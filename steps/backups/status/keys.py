@@ -1,7 +1,5 @@
 """Compares the keys that backups and binlogs need with those in the Secret."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Reports a failed backup before the previous one has become too old."""
 
-from __future__ import annotations
-
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.failures import describe, failures_of, next_of

@@ -1,7 +1,5 @@
 """The age at which a backup is stale. The nightly schedule, the health check and the alerts all use this limit."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import TYPE_CHECKING
 

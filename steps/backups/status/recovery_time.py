@@ -1,7 +1,5 @@
 """Compares the estimated duration of a recovery to the present with the cluster's `max-rto`."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Reads the current tables, triggers and constraints of the schemas in a swap."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -4,8 +4,6 @@ After RENAME TABLE, such a key points to the old table. The swap therefore recor
 recreates it while the tables are locked. Both statements change only metadata.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Pairs the columns of two versions of a table, and compares their values in SQL. The tables' aliases are o and n."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -7,8 +7,6 @@ foreign key can be renamed instantly, so it gets a temporary name on the new tab
 the table, so the old table's constraint is dropped instead, and triggers enforce it until the swap.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

@@ -12,8 +12,6 @@ the old tables.
 `displace` and `rollback` are used only for restores that an older release started.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable

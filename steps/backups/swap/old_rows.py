@@ -1,7 +1,5 @@
 """Compares replaced tables with the restored ones, to report the rows that exist only in the old tables."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from steps.backups.loading.missing import MOST_NAMES

@@ -5,8 +5,6 @@ swap therefore waits for such transactions on every member. If a transaction sta
 rebuilt. Reading a rebuilt table from an older snapshot fails with error 1412 instead of returning partial data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ then replaced right after the swap. Views are replaced atomically and unchanged 
 keep using them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import replace

@@ -9,8 +9,6 @@ session ends. Each step therefore leaves the live tables usable, and starts from
 that a repeated run can continue.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace

@@ -4,8 +4,6 @@ If the restore fails before the swap, the staged tables are discarded. After the
 clients may have written to the new tables.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Runs DDL on live objects with short lock waits, because a waiting request blocks all later clients."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 
 from steps.backups.loading.rows import Target

@@ -1,7 +1,5 @@
 """The staging schemas in which `replace` loads tables, and the temporary names that the swap uses."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Collection, Mapping

@@ -6,8 +6,6 @@ is created and then its stand-in is dropped. A stand-in does nothing if its real
 runs only once per write even if the restore is killed between those two statements.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """A Kubernetes API client for one namespace that returns plain dicts and raises step errors."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The bodies of Kubernetes API requests and responses, shared by the steps, the CLI and the local platform."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Mapping

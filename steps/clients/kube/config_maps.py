@@ -1,7 +1,5 @@
 """Reads the text in a ConfigMap that a user has written."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any
 

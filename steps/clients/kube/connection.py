@@ -4,8 +4,6 @@ The official client handles TLS and connection pooling. Its generated API classe
 takes a second or more and their models drop unknown fields.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import ssl

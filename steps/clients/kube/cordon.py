@@ -5,8 +5,6 @@ conditional on the node's resourceVersion. As a result, a drill's cordon always 
 someone else is never mistaken for a drill's.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass, replace
 

@@ -3,8 +3,6 @@
 If a plugin fails, the official client only logs that, and sends its requests without the plugin's identity.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """Conversion of Kubernetes API error responses to step errors."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from steps.clients.kube.bodies import parse_status

@@ -4,8 +4,6 @@ A run's own message rarely has the cause. Argo replaces it with "No more retries
 level above the pod (`processNodeRetries` and `executeStepGroup` in workflow/controller).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Checks a part of a Kubernetes object against the models of the official client."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any

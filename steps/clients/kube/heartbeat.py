@@ -1,7 +1,5 @@
 """The thread with which a step verifies that its pod still exists, and reports that it is still working."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

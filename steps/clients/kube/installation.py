@@ -5,8 +5,6 @@ permission, and upgrading or reinstalling Tiphys does not change it. A setting c
 its ingress certificate to that file, and renews it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

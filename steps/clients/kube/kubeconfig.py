@@ -4,8 +4,6 @@ The official client differs in the context that it takes from several files, in 
 impersonation and in proxies. It therefore receives only the fields that kubectl would use.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Builds the kubectl commands that messages suggest."""
 
-from __future__ import annotations
-
 FIELD_MANAGER_OPTION = "--field-manager=tiphys-admin"
 """Option for every `kubectl label`, `annotate` or `patch` that adds a field to an object that may come from Git.
 

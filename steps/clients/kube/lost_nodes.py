@@ -1,7 +1,5 @@
 """Recognizes a lost node from the pods on it, because the rights of a namespace do not include reading Nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 

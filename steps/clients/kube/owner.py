@@ -1,7 +1,5 @@
 """Owner references that let Kubernetes delete a run's objects together with its Workflow."""
 
-from __future__ import annotations
-
 from steps.clients.kube.api import KubeApi, Object
 
 

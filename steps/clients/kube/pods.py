@@ -1,7 +1,5 @@
 """Pure functions that interpret a pod's status."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from steps.clients.kube.api import Object

@@ -4,8 +4,6 @@ The official client opens the WebSocket. Its own relay is not used, because it b
 faster than the caller reads.
 """
 
-from __future__ import annotations
-
 import select
 import socket
 import ssl

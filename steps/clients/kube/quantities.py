@@ -1,7 +1,5 @@
 """Parses Kubernetes quantities. The official client's parser is not used, because importing it is slow."""
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 

@@ -1,7 +1,5 @@
 """Retries for update conflicts and for temporary errors."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

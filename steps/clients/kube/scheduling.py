@@ -4,8 +4,6 @@ They consider cordons, node readiness, taints, the pod's node selector and requi
 of its volumes. They ignore resource requests, inter-pod affinity and storage driver limits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Configures the official Kubernetes client to treat proxies and certificates as kubectl does."""
 
-from __future__ import annotations
-
 import ssl
 from typing import Any
 from urllib.request import getproxies

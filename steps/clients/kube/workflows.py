@@ -1,7 +1,5 @@
 """Pure functions for inspecting and resuming Argo Workflow objects."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import json

@@ -1,7 +1,5 @@
 """Connections to MySQL servers and Routers, with short timeouts, TLS and autocommit. Errors never contain passwords."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Iterator, Sequence

@@ -5,8 +5,6 @@ other threads for 70 ms, although the system certificates are never used. The de
 when all its clients reconnect after a failover.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 import sys

@@ -1,7 +1,5 @@
 """GTID sets as values that support set operations."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Iterator

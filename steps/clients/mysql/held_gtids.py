@@ -1,7 +1,5 @@
 """Reads the transactions that a server holds, and waits for them."""
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
 

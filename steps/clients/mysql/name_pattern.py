@@ -1,7 +1,5 @@
 """The ``schema`` and ``schema.table`` names and patterns in parameters such as `tables`, `include` and `exclude`."""
 
-from __future__ import annotations
-
 import glob
 import re
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Parsing and line-by-line editing of MySQL option files (my.cnf), and comparison of setting values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass

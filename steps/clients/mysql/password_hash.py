@@ -4,8 +4,6 @@ A statement that sets a hash does not contain the password. A check against a st
 distinguishes an account's primary password from its secondary one.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

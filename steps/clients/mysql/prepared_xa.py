@@ -1,7 +1,5 @@
 """Prepared XA transactions, which keep their row locks until they are committed or rolled back."""
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import Connection, query
 from steps.core.log import log
 

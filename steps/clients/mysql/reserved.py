@@ -1,7 +1,5 @@
 """The one connection beyond `max_connections` that MySQL reserves for administrators."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from steps.core.polling import poll

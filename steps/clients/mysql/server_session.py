@@ -1,7 +1,5 @@
 """The server side of the MySQL client/server protocol: packets, TLS, authentication and text result sets."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import secrets

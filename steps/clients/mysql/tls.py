@@ -1,7 +1,5 @@
 """The rules by which a server or Router proves its identity. They apply after the TLS handshake, before the login."""
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import ssl

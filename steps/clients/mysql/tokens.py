@@ -1,7 +1,5 @@
 """A SQL tokenizer and a cursor for reading its tokens."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache

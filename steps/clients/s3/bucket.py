@@ -4,8 +4,6 @@ Requests are retried after temporary errors (see `steps.clients.s3.retry`). Writ
 that the server rejects content that was corrupted in transit.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 import zlib

@@ -5,8 +5,6 @@ use round-based consensus on claim objects named ``KEY.claim-ROUND-DIGEST``. It 
 that stalls or dies can neither block nor overwrite another. It requires strongly consistent reads and listings.
 """
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import random

@@ -1,7 +1,5 @@
 """Checks a bucket's default encryption for writers that cannot request server-side encryption."""
 
-from __future__ import annotations
-
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.conditional import probe_key
 from steps.clients.s3.retry import ObjectUnreadable

@@ -1,7 +1,5 @@
 """Streaming download of one object that resumes after connection failures."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Protocol
 

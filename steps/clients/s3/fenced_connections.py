@@ -1,7 +1,5 @@
 """Applies :mod:`steps.core.fence` and the timeout of the current attempt to the connections of a boto3 client."""
 
-from __future__ import annotations
-
 from functools import cache
 from http.client import HTTPConnection
 from typing import Any

@@ -1,6 +1,4 @@
 """The folder names that both Tiphys and Oracle's operator use in the bucket."""
 
-from __future__ import annotations
-
 FOLDER = "backups"
 """The folder in the bucket that contains one subfolder per backup."""

@@ -4,8 +4,6 @@ If a key prefix is configured, object listings also include objects that were st
 operations on multipart uploads apply only to keys under the prefix.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress

@@ -4,8 +4,6 @@ These two sets of objects are called layers. Reads and listings cover both layer
 Writes and deletions affect only prefixed objects.
 """
 
-from __future__ import annotations
-
 import copy
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator

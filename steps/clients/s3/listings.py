@@ -1,7 +1,5 @@
 """Rejects a listing whose response was cut off, which botocore takes for an empty one, and parses long listings."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime
 from http import HTTPStatus

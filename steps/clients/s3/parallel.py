@@ -1,7 +1,5 @@
 """Runs S3 requests concurrently and yields their results in order."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from concurrent.futures import ThreadPoolExecutor

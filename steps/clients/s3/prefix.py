@@ -1,7 +1,5 @@
 """Validation of the setting ``s3-prefix``, which names the folder of a shared bucket that a namespace uses."""
 
-from __future__ import annotations
-
 import re
 
 RESERVED = ("asked", "backups", "binlogs", "history", "readers", "removing", "runs", "verifications")

@@ -1,7 +1,5 @@
 """Classifies S3 errors, retries after temporary errors and adds troubleshooting hints to permanent errors."""
 
-from __future__ import annotations
-
 import random
 import re
 import time

@@ -4,8 +4,6 @@ The templates set the environment from the Secret ``tiphys-s3`` (bucket location
 ``tiphys-settings`` (client options). `VARIABLES` lists all settings, and docs/settings.md documents them.
 """
 
-from __future__ import annotations
-
 import atexit
 import configparser
 import os

@@ -1,7 +1,5 @@
 """Lets a request's signature use a SHA-256 that the caller already has, instead of hashing the body again."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Streaming uploads with bounded memory, and the request body and checksum check that every write uses."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import io

@@ -1,7 +1,5 @@
 """Finds operator and Router accounts that a cluster received with the data of another cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.mysql.connection import Credentials

@@ -1,7 +1,5 @@
 """Finds the Secrets of `create-database` with which an application cannot log in, and old passwords that work."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.mysql.connection import Credentials

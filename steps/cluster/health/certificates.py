@@ -1,7 +1,5 @@
 """Checks the certificates in a cluster's Secrets, and that the servers have loaded theirs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 

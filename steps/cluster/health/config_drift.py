@@ -1,7 +1,5 @@
 """Checks that compare the members' settings with each other, with the ConfigMap and with spec.mycnf."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Health checks for replication lag, errant transactions, tables without a primary key and unfinished restores."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.mysql.prepared_xa import how_to_finish

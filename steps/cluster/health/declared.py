@@ -1,7 +1,5 @@
 """Health checks for a cluster's annotations, and for its entry in the ConfigMap tiphys-clusters."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 

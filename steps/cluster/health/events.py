@@ -1,7 +1,5 @@
 """Finds the scheduled events that no longer run since the primary has changed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.mysql.connection import Credentials

@@ -1,7 +1,5 @@
 """Findings: the result of a check, with its severity, impact and recommended action."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Checks that a cluster which can meet MySQL's bug in joins is guarded. See docs/join-guard.md."""
 
-from __future__ import annotations
-
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.health.finding import OK, WARNING, Finding, first, unknown

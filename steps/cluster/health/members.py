@@ -1,7 +1,5 @@
 """Health checks for the replication group: quorum, primary, members, writable servers and operator status."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

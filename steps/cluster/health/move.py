@@ -1,7 +1,5 @@
 """Checks the replication channel of a cluster that is moving in from a running server."""
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
 from steps.cluster.locks.record import read_annotation

@@ -1,7 +1,5 @@
 """Takes the named locks of Tiphys. GET_LOCK needs no privilege, so any client can be in the way."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from steps.clients.mysql.connection import Connection, query

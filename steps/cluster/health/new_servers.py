@@ -1,7 +1,5 @@
 """The check for servers whose run ended before they got the other members' settings."""
 
-from __future__ import annotations
-
 from steps.cluster.health.finding import WARNING, Finding, first
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.resource import Cluster

@@ -1,7 +1,5 @@
 """Health checks for node placement, PodDisruptionBudgets, stale locks, role labels and Router versions."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finds the state that only the primary has, and that the application therefore loses if the primary moves."""
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Credentials, query
 from steps.cluster.health.config_drift import may_differ
 from steps.cluster.state.facts.read_servers import SETTINGS_SQL

@@ -1,7 +1,5 @@
 """Checks the asynchronous channels of read replicas, and that of a replica cluster in a ClusterSet."""
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.cluster.health.finding import OK, WARNING, Finding
 from steps.cluster.model.client import CLUSTER_LABEL, Kube

@@ -1,7 +1,5 @@
 """Checks how many Routers are ready and which servers their ports route to."""
 
-from __future__ import annotations
-
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
 from steps.cluster.state.facts.values import Facts, Route
 

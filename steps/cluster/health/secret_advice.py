@@ -1,7 +1,5 @@
 """The ways to end a disagreement between a Secret and MySQL about a password."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from steps.cluster.model.operator import names

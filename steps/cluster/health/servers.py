@@ -1,7 +1,5 @@
 """Health checks for each server's certificate, connections, clock and replication lag."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Suggestions about the size and the zones of a production cluster. They do not affect its health."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

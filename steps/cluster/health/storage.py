@@ -1,7 +1,5 @@
 """Checks each server's file system usage, and compares its data size with the size of its volume claim."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

@@ -5,8 +5,6 @@ acquires it before its first change. Both parts outlive the workflow, so `drill-
 back. Runbooks normally use :func:`steps.cluster.locks.hold.hold_lock` instead of calling this module.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import suppress

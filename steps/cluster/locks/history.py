@@ -3,8 +3,6 @@
 It has its own annotation, because a rollback compares its copy of the cluster lock with the stored one.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -1,7 +1,5 @@
 """A context manager with which runbooks hold the cluster lock, including across retries."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator, Mapping

@@ -4,8 +4,6 @@ If a cluster is deleted during a drill, its lock annotation (:mod:`steps.cluster
 it. The journal entry remains, so `reap` can still roll the drill back.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, replace
 from typing import Any

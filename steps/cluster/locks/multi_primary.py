@@ -4,8 +4,6 @@ This annotation is separate from the regular cluster lock, because a cluster may
 the workflow has ended.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import suppress

@@ -4,8 +4,6 @@ Argo creates a deleted pod again whatever its retry strategy says, and `argo ret
 has released the lock. Runs are identified by UID, because a later run can have the same name.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress

@@ -4,8 +4,6 @@ A run that can wait for approval releases its Argo mutex before its exit handler
 mutex while the cluster is still locked. The exit handler does not queue for the mutex, so that nothing delays it.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection
 from contextlib import suppress

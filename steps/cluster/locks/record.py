@@ -1,7 +1,5 @@
 """The JSON form of a cluster lock, which is stored both in the cluster's annotation and in the journal ConfigMap."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field

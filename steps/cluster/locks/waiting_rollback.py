@@ -4,8 +4,6 @@ The lock stays, so that `reap` finishes the rollback if the members return. Mean
 lock over for one of those members. It stores the rollback's lock in its own, and releasing its lock restores that one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """A Kubernetes client that also knows the resources and pods of Oracle's operator."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """The administrator credentials of a cluster."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The keys of labels and annotations that both specs and policies use."""
 
-from __future__ import annotations
-
 DRILLS_LABEL, ENVIRONMENT_LABEL = "tiphys.dev/drills", "tiphys.dev/environment"
 BACKUPS_LABEL = "tiphys.dev/backups"
 """If this label is "on", backups of the cluster are created, verified and pruned on schedule."""

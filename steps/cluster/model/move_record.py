@@ -1,7 +1,5 @@
 """The record of a move. It is an annotation, so that the source can be made writable while the cluster is down."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace

@@ -1,7 +1,5 @@
 """Options shared by the steps of several runbooks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, replace
 from typing import Protocol

@@ -1,7 +1,5 @@
 """Describes who or what started a run, and who approved it, for lists, reports and notifications."""
 
-from __future__ import annotations
-
 import os
 from contextlib import closing, suppress
 

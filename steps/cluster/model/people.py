@@ -1,7 +1,5 @@
 """Reads who submitted a run and who approved it."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

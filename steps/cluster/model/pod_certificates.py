@@ -5,8 +5,6 @@ is therefore the pod's own, even if it is self-signed. A certificate is read onc
 the API server is away.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """An InnoDBCluster as an object with named properties."""
 
-from __future__ import annotations
-
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
 

@@ -1,7 +1,5 @@
 """Verifies a cluster's servers with its CA if it has one, and all its other pods with the help of Kubernetes."""
 
-from __future__ import annotations
-
 import re
 import ssl
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The record of servers that have yet to get the other members' settings. It outlives the run that wrote it."""
 
-from __future__ import annotations
-
 from steps.cluster.model.resource import Cluster
 
 ADDED, REBUILT = "added", "rebuilt"

@@ -5,8 +5,6 @@ be upgraded to any later release up to the next LTS series, so no LTS series can
 only between patch releases of one LTS series, because an older series does not start on the data files of a newer one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Ends the MySQL sessions of steps whose pod is gone. After the loss of a node, nothing closes their connections."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The rule by which every runbook and drill chooses the next primary."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 

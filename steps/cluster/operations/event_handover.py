@@ -4,8 +4,6 @@ A run first records the enabled events in an annotation of the InnoDBCluster, be
 that knows them. The annotation stays until they run again, so that a retry or the exit handler can finish the work.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress

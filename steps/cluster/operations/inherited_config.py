@@ -1,7 +1,5 @@
 """Gives a new or returning member what replication does not bring: components, plugins and persisted settings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass

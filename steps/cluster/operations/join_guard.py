@@ -4,8 +4,6 @@ Distributed recovery counts a tagged GTID only once it is committed, so it runs 
 tagged. MySQL Shell commits such transactions before every join. The guard follows them with an untagged one.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

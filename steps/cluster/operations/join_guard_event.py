@@ -4,8 +4,6 @@ It is a scheduled event. A replicated event would be disabled on the secondaries
 binary logging. MySQL runs events only on a writable server, and starts them when a member becomes the primary.
 """
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Credentials, query
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import SCRATCH_LABEL

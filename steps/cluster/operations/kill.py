@@ -1,7 +1,5 @@
 """Ends a session, or its statement, that a reading has found."""
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.error_numbers import UNKNOWN_SESSION, suppress_mysql
 

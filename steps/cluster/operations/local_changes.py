@@ -1,7 +1,5 @@
 """Lets an administrator make an unlogged change on a secondary."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 

@@ -5,8 +5,6 @@ backup profile needs a `name`, and with `addTimestampToBackupDirectory: false` t
 MySQLBackup.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

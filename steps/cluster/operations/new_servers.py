@@ -1,7 +1,5 @@
 """Adds servers to a running cluster: records them, helps them to join, and gives them the members' settings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace

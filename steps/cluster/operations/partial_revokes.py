@@ -5,8 +5,6 @@ is OFF on that member, it treats ``_`` and ``%`` in a grant as wildcards, so a g
 ``app21``.
 """
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
 from steps.core.log import log
 

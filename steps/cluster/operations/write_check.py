@@ -1,7 +1,5 @@
 """An end-to-end check of a cluster that writes a row as a client would and reads it back on every member."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Mapping
 

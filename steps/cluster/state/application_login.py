@@ -1,7 +1,5 @@
 """Compares the Secrets of `create-database` with the password hashes in MySQL. No login is tried."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from steps.clients.mysql.connection import Connection, query

@@ -1,7 +1,5 @@
 """Reads the state of the latest clone that a server has received."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from steps.clients.mysql.connection import Connection

@@ -4,8 +4,6 @@ Operator 9.3 and later make every new cluster the primary cluster of a ClusterSe
 replica cluster. All members of a replica cluster are read-only, including its primary.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Literal
 

@@ -1,7 +1,5 @@
 """Detects divergence between the ONLINE members of a group. Equal GTIDs do not guarantee equal transactions."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -4,8 +4,6 @@ Only the server that ran the last CREATE EVENT or ALTER EVENT stores ENABLED or 
 REPLICA_SIDE_DISABLED for both (``Event_parse_data::check_originator_id`` in ``sql/event_parse_data.cc``).
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds calls of functions that a server lacks. MySQL accepts a program with such a call, and fails to run it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import cache
 from typing import NamedTuple

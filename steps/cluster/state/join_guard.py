@@ -1,7 +1,5 @@
 """The view and the event of the join guard, and whether a member has that event. See docs/join-guard.md."""
 
-from __future__ import annotations
-
 import hashlib
 import uuid
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ replicated DELETE would stop its applier with error 1032. This also applies to a
 the transaction when it rejoins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime

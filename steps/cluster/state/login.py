@@ -1,7 +1,5 @@
 """Finds an account with which a broken cluster can be diagnosed and repaired."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, replace
 

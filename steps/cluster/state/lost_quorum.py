@@ -1,7 +1,5 @@
 """Ends a step that would keep the cluster's mutex while it waits for a group that only a repair can bring back."""
 
-from __future__ import annotations
-
 from steps.clients.kube.lost_nodes import is_on_lost_node
 from steps.clients.kube.pods import name_of
 from steps.cluster.model.client import Kube

@@ -1,7 +1,5 @@
 """Measures how far a server has come that joins its group, for the first time or after a restart."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Reads the state of a move's replication channel, which exists only on the primary."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Connections to the current primary of a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """Waits for the secondaries to apply the primary's transactions, so that clients can read them on any member."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session

@@ -5,8 +5,6 @@ view is not enough, because a partitioned member keeps reporting itself as the p
 Kubernetes also lag behind.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import AbstractContextManager

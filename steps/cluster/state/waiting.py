@@ -1,7 +1,5 @@
 """Cluster snapshots and functions that wait for a cluster condition. Each change in the unmet condition is logged."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The work tables of `undo-transaction`, which are dropped if their run has ended."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ Each click option is converted to a :class:`Parameter`. The templates, the webho
 built from these, so they always agree with what the step accepts.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from dataclasses import dataclass

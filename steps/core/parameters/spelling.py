@@ -4,8 +4,6 @@
 implementations against the same cases.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import partial

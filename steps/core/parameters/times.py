@@ -4,8 +4,6 @@ The result decides where a recovery stops, so the parser never guesses. General-
 a wrong weekday, fill in missing fields, and read `UTC+9` as nine hours behind UTC.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta, timezone
 from zoneinfo import ZoneInfo, available_timezones

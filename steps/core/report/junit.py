@@ -1,7 +1,5 @@
 """Builds JUnit XML with one test case per check, so that CI systems can display a run as test results."""
 
-from __future__ import annotations
-
 import re
 from xml.etree import ElementTree
 

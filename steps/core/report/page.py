@@ -1,7 +1,5 @@
 """Renders a report as a self-contained HTML file, with no external resources and all values escaped."""
 
-from __future__ import annotations
-
 import functools
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Primitives for small inline SVG charts. Elements carry class names, and the page's CSS sets the colours."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterable, Sequence

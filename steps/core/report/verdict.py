@@ -1,7 +1,5 @@
 """Report verdicts and the exceptions that turn them into exit codes."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from steps.core.errors import StepError, VerdictAborted, VerdictFail, VerdictInvalid

@@ -1,7 +1,5 @@
 """Pure functions that determine from the samples whether and when a fault took effect."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

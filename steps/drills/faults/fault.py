@@ -1,7 +1,5 @@
 """The base class for faults. :mod:`steps.drills.faults.registry` lists the implementations."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ operator (9.1.0-2.2.2, cluster_objects.py) restarts an unresponsive server after
 duration of this fault.
 """
 
-from __future__ import annotations
-
 import shlex
 from typing import Any
 

@@ -5,8 +5,6 @@ automatically. The operator then restores the group, either by forcing quorum on
 the group from the member with the most transactions. The drill measures the recovery time and any lost writes.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Sequence

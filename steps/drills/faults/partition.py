@@ -5,8 +5,6 @@ network plugin. If the plugin ignores the policy or keeps established connection
 with the member and the drill is INVALID.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Mapping

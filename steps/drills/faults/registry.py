@@ -4,8 +4,6 @@
 using the state in the cluster lock.
 """
 
-from __future__ import annotations
-
 from steps.cluster.state.topology import Topology
 from steps.drills.faults.evidence import (
     Evidence,

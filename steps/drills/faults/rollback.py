@@ -1,7 +1,5 @@
 """Rollbacks of built-in runbooks, in the form that a declaration's `rollback` requires."""
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model.client import Kube

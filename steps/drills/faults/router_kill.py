@@ -1,7 +1,5 @@
 """The `router-kill` fault, which kills one Router process and forces its clients to reconnect."""
 
-from __future__ import annotations
-
 from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, FaultTarget, Proof, container_replaced, router_recovered

@@ -1,7 +1,5 @@
 """Samples of members and pods taken during a drill. The timeline and the proofs are derived from them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The planned switch of the primary that the fault switchover injects, and that can precede a node drain."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from steps.cluster.operations.election import applier_queues, election_weights

@@ -1,7 +1,5 @@
 """Derives recommendations for a faster failover from the measured phases and the cluster's settings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 

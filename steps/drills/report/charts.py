@@ -1,7 +1,5 @@
 """The charts of a drill report, which show latency, errors and member states on a shared time axis."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.core.report.svg import Drawing, Scale, counts, highest, number, rows_without_overlap, ticks

@@ -1,7 +1,5 @@
 """Formats a drill's result as JUnit XML, with one test case per budget, for display in CI systems."""
 
-from __future__ import annotations
-
 from steps.core.report.junit import Suite
 from steps.core.report.verdict import Outcome
 from steps.drills.report.result import Result

@@ -1,7 +1,5 @@
 """Builds the HTML report of a drill."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Pure functions that compute a drill's result from its measurement and verification."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Sequence
 from dataclasses import dataclass

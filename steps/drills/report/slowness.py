@@ -10,8 +10,6 @@ All times are on one monotonic clock. The terms are defined as follows.
   the start of its first slow attempt to the end of its last, and is reported if it exceeds `MIN_PERIOD_SECONDS`.
 """
 
-from __future__ import annotations
-
 import math
 import statistics
 from collections.abc import Iterable, Mapping, Sequence

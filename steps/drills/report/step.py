@@ -1,7 +1,5 @@
 """The `drill-report` step, and `drill-late-report` for a drill that was stopped before its report step."""
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import closing

@@ -5,8 +5,6 @@ few milliseconds. If a client proves an event before the samples show it, the ea
 acknowledged by the new primary proves the election.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise

@@ -10,8 +10,6 @@ The first rule that matches decides the verdict:
 6. PASS otherwise.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

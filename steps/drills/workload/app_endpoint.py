@@ -1,7 +1,5 @@
 """The URL of the application to monitor, taken from an option or from the cluster's annotation."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 

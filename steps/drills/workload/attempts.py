@@ -1,7 +1,5 @@
 """The record and outcome of each write or read attempt, and whether the attempts show a steady state."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from enum import StrEnum

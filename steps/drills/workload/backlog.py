@@ -1,7 +1,5 @@
 """Measures how far members are behind the primary, and how fast they catch up."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

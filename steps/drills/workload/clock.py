@@ -1,7 +1,5 @@
 """The drill's measurement clock, and a heartbeat that detects stalls of the measuring process."""
 
-from __future__ import annotations
-
 import sys
 import threading
 import time

@@ -15,8 +15,6 @@ All times are on one monotonic clock. The terms are defined as follows.
 - *Write downtime* is the longest downtime of any gap. *Total downtime* is the sum over all outages.
 """
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field

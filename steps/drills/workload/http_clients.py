@@ -9,8 +9,6 @@ Each request opens a new connection, so a Service routes it to a ready pod. Redi
 response counts as successful.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import math

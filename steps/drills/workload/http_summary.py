@@ -4,8 +4,6 @@ Downtime is defined as in :mod:`steps.drills.workload.downtime`, with successful
 An outage that is still in progress counts up to the end of the measurement.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Sequence

@@ -15,8 +15,6 @@ members disagree about them. An application can be monitored at the same time
 (:mod:`steps.drills.workload.http_clients`), but its failures never stop the runbook.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager

@@ -3,8 +3,6 @@
 A returning member must apply every test write, so the full rate would delay the recovery that is being measured.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 SLOW_INTERVAL_SECONDS = 0.25

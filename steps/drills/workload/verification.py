@@ -1,7 +1,5 @@
 """Verifies that every acknowledged write is present on every member after the members have caught up."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Collection, Mapping

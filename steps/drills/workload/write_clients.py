@@ -13,8 +13,6 @@ that is still running its previous one. It has at most two sessions on each serv
 which it waits for that. It replaces the latter after `ANSWER_SECONDS`, so that it finds a new primary.
 """
 
-from __future__ import annotations
-
 import select
 import threading
 import time

@@ -1,7 +1,5 @@
 """Decides whether a cure may run without a person. Both auto-repair and the cure's own run ask."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """Starts the run of auto-repair that follows an incident report or the hourly check."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from steps.clients.kube.api import Object

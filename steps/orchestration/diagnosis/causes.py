@@ -1,7 +1,5 @@
 """The causes of an incident that the servers report. The texts are sent to chat, so they quote no values."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

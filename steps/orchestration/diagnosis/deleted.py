@@ -1,7 +1,5 @@
 """Recognizes a deleted cluster by the volumes or the backups that it has left, and says how to bring it back."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

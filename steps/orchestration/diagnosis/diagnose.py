@@ -1,7 +1,5 @@
 """Finds the causes of an incident, and the next step towards its end. Nothing is changed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """The advice of a step that gives none itself."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping
 from typing import Any

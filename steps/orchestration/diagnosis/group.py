@@ -1,7 +1,5 @@
 """Turns the plan of a repair into advice. All functions are pure."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Finds full volumes and OOM kills, and explains why a server does not respond."""
 
-from __future__ import annotations
-
 import math
 import re
 from dataclasses import dataclass, field

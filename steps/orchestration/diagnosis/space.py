@@ -1,7 +1,5 @@
 """Finds out whether purging binary logs or resizing will help a volume that is filling up."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

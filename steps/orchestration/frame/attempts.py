@@ -1,7 +1,5 @@
 """Records that a run has made its change, and finds out what its earlier attempts did."""
 
-from __future__ import annotations
-
 import os
 import time
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The base class of a step that changes a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from steps.core.declare import TargetOptions

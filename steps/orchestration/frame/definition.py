@@ -1,7 +1,5 @@
 """The methods that a runbook writes or overrides, and the cluster's state that they can read."""
 
-from __future__ import annotations
-
 import os
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The earlier attempts of a run whose step Argo has started again."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from steps.cluster.locks.history import History

@@ -1,7 +1,5 @@
 """A change whose impact is measured by test clients that write through the Router."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """The plan of a change, which is also its dry run and the text of its approval."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Self

@@ -1,7 +1,5 @@
 """Adds to the summary of a change what it has cost the clients, and what its earlier attempts did."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.cluster.locks.history import History

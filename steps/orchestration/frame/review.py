@@ -1,7 +1,5 @@
 """Adds to a runbook's plan the refusals and warnings that apply to every change."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any

@@ -5,8 +5,6 @@
 A run that needs approval ends its pod after the plan. The template shows the form, and then starts the step again.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress

@@ -1,7 +1,5 @@
 """Runs the command of any step: its guards, its function, and then its outputs and advice."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import os

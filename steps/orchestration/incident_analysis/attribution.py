@@ -1,7 +1,5 @@
 """Attributes a sign of failure to a Tiphys run, if the run can cause that kind of failure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.kube.api import Object

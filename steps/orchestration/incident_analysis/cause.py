@@ -1,7 +1,5 @@
 """Chooses the likely cause of an incident from the evidence. All functions are pure."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Collects the evidence for an incident report. Each source is read independently, with a timeout and a size limit."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from functools import partial

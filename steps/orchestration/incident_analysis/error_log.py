@@ -1,7 +1,5 @@
 """Parses the error log of mysqld."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The evidence that incident-report collects, as plain data. It still contains secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime

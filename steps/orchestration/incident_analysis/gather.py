@@ -1,7 +1,5 @@
 """Runs independent reads concurrently, and records those that fail or hang."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Patterns match at the start of a message, because the rest can contain text from clients.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Finds signs of a failure in pods, Events and nodes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Waits for a failover to end, and checks the cluster's present health."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.kube.pods import is_terminating, name_of

@@ -1,7 +1,5 @@
 """Removes secrets from text and from Kubernetes objects."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

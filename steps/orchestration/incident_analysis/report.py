@@ -1,7 +1,5 @@
 """Builds the report's data, its HTML page and the support archive, and removes secrets from all three."""
 
-from __future__ import annotations
-
 import io
 import json
 import tarfile

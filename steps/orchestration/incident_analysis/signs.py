@@ -1,7 +1,5 @@
 """The possible causes of an incident, and the observed signs of failure that point to them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum

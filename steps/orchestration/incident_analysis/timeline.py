@@ -1,7 +1,5 @@
 """Merges logs, Events and object changes into one timeline. It combines repeated messages and marks routine ones."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field

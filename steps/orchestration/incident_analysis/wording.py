@@ -3,8 +3,6 @@
 Both are sent to chat, so they consist of fixed text and object names, and never quote a log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

@@ -5,8 +5,6 @@ run that locks the cluster removes the annotation. A primary change made by such
 failover, even if the run has since been deleted.
 """
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Recognizes disruptions that were caused by Tiphys runs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from datetime import UTC, datetime, timedelta
 

@@ -6,8 +6,6 @@ the API server accepts only one. If a step is killed after creating a run but be
 derives the same name and finds the run.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Finds the cluster of a pod or StatefulSet by name alone, because the pod or StatefulSet may no longer exist."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

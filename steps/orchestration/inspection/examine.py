@@ -1,7 +1,5 @@
 """Collects data about one cluster and runs all health checks on it."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """The list of all checks that check-cluster runs, in the order in which they are reported."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 

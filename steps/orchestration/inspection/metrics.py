@@ -1,7 +1,5 @@
 """Gauges derived from an inspection, for the JSON report and for Prometheus."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 

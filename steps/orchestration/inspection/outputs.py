@@ -1,7 +1,5 @@
 """Logs the findings of a health check, and writes its reports and outputs."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections import Counter

@@ -1,7 +1,5 @@
 """The check-cluster report in JSON, HTML and JUnit XML."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """The values of the gauges about a cluster's sessions."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from steps.cluster.health.finding import CRITICAL, OK

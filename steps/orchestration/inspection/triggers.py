@@ -5,8 +5,6 @@ Sensor copies the time into a ConfigMap (:mod:`sensors.probe`). The step therefo
 a network path to it, and the check also works on a shared bus.
 """
 
-from __future__ import annotations
-
 import time
 
 from steps.clients.kube.api import Object

@@ -4,8 +4,6 @@ A message is stored before it is sent, and removed after every destination has a
 `reap` sends the message again on its next run.
 """
 
-from __future__ import annotations
-
 import threading
 import uuid
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """A notification, and its plain-text form."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Apprise has no options for them, so they are added to every request of the `requ
 variables would also reach the S3 client that `reap` creates in another thread.
 """
 
-from __future__ import annotations
-
 import os
 import ssl
 import tempfile

@@ -4,8 +4,6 @@ The `notify` step in each run (the hook) and the periodic pass over all runs (th
 `State`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Collection, Sequence

@@ -1,7 +1,5 @@
 """Extracts the information that notifications need from a Workflow."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

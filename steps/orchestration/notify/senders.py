@@ -4,8 +4,6 @@ Destination URLs contain tokens, and the libraries quote URLs in their logs and 
 copies a library's messages into its own logs or errors.
 """
 
-from __future__ import annotations
-
 import hashlib
 import logging
 import re

@@ -1,7 +1,5 @@
 """Reads the Secret tiphys-notify and the notification keys of the ConfigMap tiphys-settings."""
 
-from __future__ import annotations
-
 import base64
 import hmac
 import re

@@ -3,8 +3,6 @@
 Messages are stored whole, so they outlive their Workflow. Every part of the state has a size limit.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The `notify` step, which sends notifications about its own run."""
 
-from __future__ import annotations
-
 import os
 from datetime import UTC, datetime
 

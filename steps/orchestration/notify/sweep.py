@@ -3,8 +3,6 @@
 It sends the notifications that the runs' own `notify` steps missed, and retries failed deliveries.
 """
 
-from __future__ import annotations
-
 import functools
 import queue
 import threading

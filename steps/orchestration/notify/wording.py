@@ -1,7 +1,5 @@
 """The text of each kind of notification."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any

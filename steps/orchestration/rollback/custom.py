@@ -4,8 +4,6 @@ The template names the function in an environment variable. The lock only record
 that editing an InnoDBCluster cannot make `reap` import a module.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Ends a drill whose measuring step starts again after its fault was injected."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """The `drill-undo` exit handler, which rolls back a run's changes. It is safe to run at any time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from contextlib import nullcontext
 from pkgutil import resolve_name

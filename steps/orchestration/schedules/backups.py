@@ -1,7 +1,5 @@
 """Starts the backups of clusters that have their own schedule. `reap` calls this every five minutes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 

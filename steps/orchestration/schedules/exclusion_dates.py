@@ -4,8 +4,6 @@ Argo Events silently skips an entry without the prefix ``EXDATE:``, and does not
 invalid (`ParseExclusionDates` in pkg/shared/util/recurrence.go).
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

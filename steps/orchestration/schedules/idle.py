@@ -4,8 +4,6 @@ The CronWorkflow's `when` condition checks an idle label. The label is not in an
 reset it. If the label is removed anyway, the CronWorkflow runs within a minute and sets it again.
 """
 
-from __future__ import annotations
-
 from steps.clients.kube.metadata import Meta
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BINLOGS_LABEL

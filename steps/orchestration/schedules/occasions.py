@@ -4,8 +4,6 @@ The first run of a day in UTC is named after that day, and later ones also after
 which a retry recognizes it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import suppress

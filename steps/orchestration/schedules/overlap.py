@@ -4,8 +4,6 @@ Argo's policy Forbid would start no further run after one of them has lost its o
 overlap, and each run checks for an earlier one after it has removed the lost steps.
 """
 
-from __future__ import annotations
-
 import os
 
 from steps.clients.kube.api import KubeApi

@@ -1,7 +1,5 @@
 """Selects the clusters that have opted in to a schedule, and creates their Workflows."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime

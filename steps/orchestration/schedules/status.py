@@ -1,7 +1,5 @@
 """Finds the reasons why a cluster's scheduled runs would not start."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

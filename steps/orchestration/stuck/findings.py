@@ -1,7 +1,5 @@
 """The findings about runs that do not advance, for `check-cluster` and `tiphys doctor`."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from steps.clients.kube.api import KubeApi

@@ -1,7 +1,5 @@
 """Finds the steps that hang. A step that works logs at least the event `step-active` every ten minutes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Kubernetes keeps such a pod for as long as its Node exists, and Argo keeps its mutexes for as long as the pod does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Argo cannot limit this wait. A template's `timeout` also limits the running pod,
 4.1 (`checkTemplateTimeouts` in workflow/controller/operator.go).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Explains which run a queued run waits for. All functions are pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.kube.api import Object

@@ -5,8 +5,6 @@ concurrent DDL can invalidate a table's checksum. In that case, a new snapshot i
 and the table is compared again.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Formats the results of the binlog replay and the source comparison for the verdict, reports and outputs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

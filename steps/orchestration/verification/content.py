@@ -1,7 +1,5 @@
 """Compares restored data with its backup by chunk contents, table row counts and object names."""
 
-from __future__ import annotations
-
 import hashlib
 import threading
 import time

@@ -11,8 +11,6 @@
 ==========================  ============================================================================
 """
 
-from __future__ import annotations
-
 import math
 import operator
 import re

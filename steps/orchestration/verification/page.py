@@ -1,7 +1,5 @@
 """Renders a verification report as HTML, JSON and JUnit XML."""
 
-from __future__ import annotations
-
 import dataclasses
 from dataclasses import dataclass
 from pathlib import Path

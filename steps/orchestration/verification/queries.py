@@ -1,7 +1,5 @@
 """Reads user-defined queries from a ConfigMap and runs them against the restored data."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from datetime import datetime

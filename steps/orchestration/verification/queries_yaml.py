@@ -5,8 +5,6 @@ not known until the query has returned a result. The document is therefore loade
 conversion, and once with the values as written.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

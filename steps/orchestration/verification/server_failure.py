@@ -1,7 +1,5 @@
 """Distinguishes a failure of the scratch server, which gives the verdict INVALID, from damage in the backup."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Chooses a server of the live cluster for compare=source, and reads its data in one snapshot."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -9,8 +9,6 @@
 - PASS: None of the above.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from steps.backups.dump_format.manifest import MANIFEST

@@ -3,8 +3,6 @@
 All state is in the bucket. After a failure, the archiver reads the last piece and requests the transactions after it.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import deque

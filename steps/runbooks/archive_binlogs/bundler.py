@@ -3,8 +3,6 @@
 Only the cluster's newest binlog history is bundled.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Finds or starts a cluster's binlog history, and ends that history if the cluster diverges from it."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

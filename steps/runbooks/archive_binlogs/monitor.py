@@ -1,7 +1,5 @@
 """Monitors a group in a separate thread, so that a hung member never blocks the archiver's stream."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable, Mapping

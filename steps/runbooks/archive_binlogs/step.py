@@ -1,7 +1,5 @@
 """The `archive-binlogs` step, which runs for as long as its cluster has binlog archiving enabled."""
 
-from __future__ import annotations
-
 import math
 import os
 import time

@@ -7,8 +7,6 @@ group or joining it, so only two kinds of transactions are compared: those that 
 connected, and those that originate on the secondary.
 """
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

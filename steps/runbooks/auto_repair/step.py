@@ -1,7 +1,5 @@
 """The auto-repair step, which checks a cluster, starts the advised cure, and checks again."""
 
-from __future__ import annotations
-
 import hashlib
 import math
 import re

@@ -1,7 +1,5 @@
 """Decides whether a backup with `differential=true` is a differential or a new base."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

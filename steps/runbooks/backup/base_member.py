@@ -1,7 +1,5 @@
 """Chooses the member for a new base. A base gets no more differentials once its member is the primary."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from steps.cluster.operations.election import DEFAULT_WEIGHT, MAX_CAUGHT_UP_QUEUE, choose_primary

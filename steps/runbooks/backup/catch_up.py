@@ -1,7 +1,5 @@
 """Waits until a backup's source has what was committed at the start, and determines the time of the backup's data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The decrypt-backup step, which writes an unencrypted copy of a backup for MySQL Shell and compatible tools."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Callable

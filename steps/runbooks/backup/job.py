@@ -1,7 +1,5 @@
 """Chooses the member to read, and writes a dump or a physical backup of it. This needs no Kubernetes API."""
 
-from __future__ import annotations
-
 import math
 import os
 import time

@@ -1,7 +1,5 @@
 """Decides for how long a new backup is kept, whatever the retention rules say."""
 
-from __future__ import annotations
-
 import os
 
 from steps.backups.catalog.keep import keep_backup

@@ -1,7 +1,5 @@
 """The parameters of the backup step."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import click

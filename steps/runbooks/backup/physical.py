@@ -1,7 +1,5 @@
 """Writes a physical backup: one thread records the clone, while the calling thread monitors the donor."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait

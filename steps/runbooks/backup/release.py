@@ -1,7 +1,5 @@
 """The `release-donor` step, which ends the clone session left on a server when a backup's pod is killed or lost."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from steps.backups.physical.donor_session import (

@@ -1,7 +1,5 @@
 """Compares what a backup needs with the resources that it has."""
 
-from __future__ import annotations
-
 from steps.backups.dumping.memory import MEMORY_MIB, MIB, USABLE_SHARE, memory_for
 from steps.backups.physical.monitor import REDO_BYTES, REDO_SHARE
 from steps.clients.kube.quantities import amount, format_size

@@ -1,7 +1,5 @@
 """The backup step, which writes a consistent dump in MySQL Shell's format, or a physical backup, to S3."""
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import nullcontext, suppress

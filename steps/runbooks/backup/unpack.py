@@ -1,7 +1,5 @@
 """The steps `unpack-backup` and `serve-backup`, which restore a physical backup without Kubernetes."""
 
-from __future__ import annotations
-
 import math
 import os
 import threading

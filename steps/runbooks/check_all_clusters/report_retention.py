@@ -4,8 +4,6 @@ A report's key names no namespace, and other namespaces may share the folder. Ea
 marker while its Workflow exists, and only reports with a marker are deleted.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import closing

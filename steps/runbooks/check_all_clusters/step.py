@@ -1,7 +1,5 @@
 """The check-all-clusters step, which checks every cluster of a namespace, and the triggers."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The check-cluster step, which reports problems, their impact and what to do about them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import click

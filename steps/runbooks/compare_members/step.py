@@ -1,7 +1,5 @@
 """The `compare-members` step."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -1,7 +1,5 @@
 """Compares every ONLINE member with the live source at one position of its binary log."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress

@@ -1,7 +1,5 @@
 """The result of a finished cut-over."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from importlib.metadata import version

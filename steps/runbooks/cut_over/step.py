@@ -1,7 +1,5 @@
 """The steps of `cut-over`."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from contextlib import AbstractContextManager, suppress

@@ -1,7 +1,5 @@
 """Checks that applications can no longer write to the source."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """Completes a request from the newest backup of a deleted cluster, whose volumes the deployment will reuse."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import closing

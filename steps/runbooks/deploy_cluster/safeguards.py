@@ -1,7 +1,5 @@
 """The safeguards of a new cluster: its default labels, its first backup, and who allows drills."""
 
-from __future__ import annotations
-
 import os
 from contextlib import closing
 

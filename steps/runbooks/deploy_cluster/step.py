@@ -1,7 +1,5 @@
 """The deploy-cluster step, which creates or updates a cluster and verifies that it accepts writes."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Parses the ConfigMap tiphys-alerts, which maps alert names to runbooks."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field

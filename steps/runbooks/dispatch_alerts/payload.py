@@ -1,7 +1,5 @@
 """Parses the list of firing alerts that sensors/alerts.lua makes from a webhook payload."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ These are the rules that eventsources/triggerable.py defines for webhook callers
 they read the rules from a ConfigMap that `tiphys render` generates.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping

@@ -4,8 +4,6 @@ A Sensor creates one run of this step per request. The runs share a mutex, and t
 waiting for it, so a storm of requests needs only a few pods.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field

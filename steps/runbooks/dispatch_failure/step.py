@@ -1,7 +1,5 @@
 """The dispatch-failure step, which decides whether a failed server is a new incident and starts its report."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 

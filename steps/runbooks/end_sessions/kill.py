@@ -1,7 +1,5 @@
 """Ends sessions. Each check uses the same connection as its KILL, so the server cannot restart between the two."""
 
-from __future__ import annotations
-
 import time
 
 from steps.clients.mysql.connection import Connection, query

@@ -1,7 +1,5 @@
 """The work that a run of `end-sessions` names."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The steps of end-sessions. They store no state, because a name matches only until its work has ended."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace

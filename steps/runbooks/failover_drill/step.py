@@ -4,8 +4,6 @@ The drill is not a `Change`. It injects, watches and ends the fault in one proce
 clock, and a failure after the injection is a result to report. It is never resumed.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from steps.backups.status.backups import backup_status, judge_backups, read_backups

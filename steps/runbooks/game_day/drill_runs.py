@@ -1,7 +1,5 @@
 """Creates the Workflows of a game day's drills, and reads their reports. A restarted step finds them by name."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from pathlib import Path

@@ -4,8 +4,6 @@ Keys have the form ``history/NAMESPACE/CLUSTER/FAULT/TIME-RUN.json``, so listing
 chronological order.
 """
 
-from __future__ import annotations
-
 import json
 import statistics
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Formats a game day's result as JUnit XML, with test cases for each drill, the final steady state and the score."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from steps.core.report.junit import Suite

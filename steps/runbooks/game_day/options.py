@@ -1,7 +1,5 @@
 """Command-line options shared by the steps of a game day."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Builds the HTML report of a game day, with charts of each drill's write downtime across runs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass

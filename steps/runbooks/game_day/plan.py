@@ -4,8 +4,6 @@ Entries are separated by commas or spaces. Each is a fault name, optionally foll
 ``switchover, router-kill, drain-node:switchover-first=true;hold-seconds=5``.
 """
 
-from __future__ import annotations
-
 import functools
 import hashlib
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The read-only `game-day-preflight` step, which validates the list of drills and checks the cluster."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from steps.clients.kube.kubectl import kubectl

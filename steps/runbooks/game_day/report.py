@@ -1,7 +1,5 @@
 """The `game-day-report` and `game-day-late-report` steps, which write the report and update the drill history."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from dataclasses import dataclass

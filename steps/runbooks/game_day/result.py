@@ -1,7 +1,5 @@
 """Pure functions that compute a game day's result from its state, its drill reports and the drill history."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any

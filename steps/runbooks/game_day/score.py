@@ -4,8 +4,6 @@ A check that could not be measured scores no points but still counts toward the 
 regression check, which is excluded if there are too few earlier runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """The state of a game day, saved in the bucket so that a restarted step can resume."""
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import asdict, dataclass, field

@@ -1,7 +1,5 @@
 """The steady-state check between drills: all members ONLINE, Routers ready, no lock and no critical findings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

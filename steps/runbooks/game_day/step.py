@@ -8,8 +8,6 @@ A game day is not a `Change`. It changes nothing itself, and each drill takes th
 process, with one clock.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The `guard-joins` step, which runs for as long as its cluster has the join guard's label."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The `import-sql` step, which loads a SQL file from S3 into all members of a cluster."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections import Counter

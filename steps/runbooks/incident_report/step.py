@@ -1,7 +1,5 @@
 """The incident-report step, which collects evidence about a cluster's failure and writes a report."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Sequence

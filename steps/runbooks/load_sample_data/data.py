@@ -9,8 +9,6 @@ years. The size of a block is therefore known before it is generated. Dates are 
 current date.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ block's transaction also inserts a row into a progress table in the same schema.
 are loaded, and marks the schema as created by load-sample-data.
 """
 
-from __future__ import annotations
-
 import json
 import uuid
 from collections.abc import Iterator

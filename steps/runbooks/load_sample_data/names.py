@@ -1,7 +1,5 @@
 """Names for sample employees, departments and titles. Some have non-ASCII letters, as in real data."""
 
-from __future__ import annotations
-
 
 def _words(text: str) -> list[str]:
     return text.split()

@@ -1,7 +1,5 @@
 """The `load-sample-data` step, which fills a cluster with reproducible sample rows."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 

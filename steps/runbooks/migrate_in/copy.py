@@ -1,7 +1,5 @@
 """Copies the source's schemas through a temporary dump, from which an interrupted load resumes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import partial

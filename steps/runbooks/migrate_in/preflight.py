@@ -1,7 +1,5 @@
 """Finds the obstacles to a move. It only reads."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase

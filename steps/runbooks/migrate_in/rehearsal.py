@@ -1,7 +1,5 @@
 """Rehearses a move without rows on a scratch server, so that MySQL decides which definitions the cluster accepts."""
 
-from __future__ import annotations
-
 import tempfile
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Finds what would fail late in a move, or would break an application after it. It only reads."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass, field
 

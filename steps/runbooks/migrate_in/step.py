@@ -1,7 +1,5 @@
 """The `migrate-in` step."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Command-line options specific to the node drain drill."""
 
-from __future__ import annotations
-
 import click
 
 from steps.core.declare import option

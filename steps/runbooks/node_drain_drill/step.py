@@ -4,8 +4,6 @@ The drill is not a `Change`. It drains, watches and uncordons in one process, so
 and a failure after the cordon is a result to report. It is never resumed.
 """
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """The `notify-test` step, which sends a test message to every destination."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import UTC, datetime
 

@@ -4,8 +4,6 @@ Backups and restores can run during a prune, because they hold leases on the bac
 workflow template keeps two prune runs for the same cluster from overlapping.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Purges the planned files on one member, even if its disk is full."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 

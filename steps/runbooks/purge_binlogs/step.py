@@ -1,7 +1,5 @@
 """The purge-binlogs step. It stores no state, because every attempt makes a new plan from the files that remain."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Argo Events also writes a dead letter for a duplicate event, because it treats t
 response as a failure. The `reap` step deletes the dead letters of such duplicates.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

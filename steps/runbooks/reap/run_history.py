@@ -1,7 +1,5 @@
 """Stores the records of finished changes in the bucket."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from contextlib import closing, suppress

@@ -3,8 +3,6 @@
 Leftovers occur because Argo's Terminate skips exit handlers, and because pods can be lost.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator

@@ -5,8 +5,6 @@ starts as soon as the server is configured. If the operator was faster, the serv
 adds it after the restart that ends the clone.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Collection
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Pure functions that decide whether a member may be rebuilt, and describe the plan."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 

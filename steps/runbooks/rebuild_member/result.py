@@ -3,8 +3,6 @@
 The checks use SQL, because the pod becomes Ready before the operator has finished adding the member.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

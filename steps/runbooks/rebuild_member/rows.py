@@ -1,7 +1,5 @@
 """Compares a member's rows with the primary's, which finds those that were written without the binary log."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from steps.backups.comparison.members.compare import compare

@@ -1,7 +1,5 @@
 """The steps of rebuild-member: a read-only preflight that makes the plan, and the rebuild that follows it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Reads the facts on which the safety checks of a rebuild are based. Nothing is changed."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace

@@ -4,8 +4,6 @@ Kubernetes keeps a deleted claim until no pod uses it, and the StatefulSet then 
 Only the UID distinguishes the two, so every deletion is conditional on the UID that the plan recorded.
 """
 
-from __future__ import annotations
-
 import signal
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 The exit handler calls this. If the workflow was terminated, which skips the exit handler, `reap` calls it instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Describes the changes to their definitions that live tables lose if they are replaced."""
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Uses backup metadata and the binlog archive to find the requested tables and any others that the replay needs."""
 
-from __future__ import annotations
-
 import os
 import re
 import secrets

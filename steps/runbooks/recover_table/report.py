@@ -1,7 +1,5 @@
 """The plan and the summary of a table recovery. They contain names and counts, but never row values."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 It pins the tables and transactions to recover, so that they cannot change during approval or a retry.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import zlib

@@ -4,8 +4,6 @@ The recovery is not a `Change`, and takes the cluster lock itself: it needs the 
 not block repairs during the hours that the scratch server can take. Its exit handler also runs after a success.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager

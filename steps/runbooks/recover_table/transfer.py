@@ -1,7 +1,5 @@
 """Copies the recovered tables from the scratch server to the live cluster through a temporary dump, and checks them."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Callable, Iterable, Mapping

@@ -1,7 +1,5 @@
 """Reads which transactions the binlog archive has, to show what a repair would lose."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from steps.backups.binlogs.archive.layout import archives_of

@@ -1,7 +1,5 @@
 """Limits the plan of a repair that no person has started."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from steps.cluster.operations.repair.plan import Kind, RepairPlan, Request

@@ -1,7 +1,5 @@
 """Lets a repair take over the cluster lock from a run that cannot finish because of the outage."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from steps.clients.kube.pods import name_of

@@ -1,7 +1,5 @@
 """The loop of a repair. It surveys the cluster again before each action, because the operator acts concurrently."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The cleanup after an interrupted repair. A group that the repair has started keeps running."""
 
-from __future__ import annotations
-
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials

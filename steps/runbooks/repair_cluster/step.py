@@ -1,7 +1,5 @@
 """The steps of repair-cluster: a read-only preflight that shows the plan, and the repair."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

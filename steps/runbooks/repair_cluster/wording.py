@@ -1,7 +1,5 @@
 """The text of a repair's plan and summary."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from steps.clients.mysql.gtid import SHOWN_CHARACTERS, describe_gtids

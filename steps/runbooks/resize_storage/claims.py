@@ -1,7 +1,5 @@
 """Reads and expands the PersistentVolumeClaims of a cluster's servers."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Waits until the volumes and their file systems have grown."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The plan of a resize, and its description."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field
 

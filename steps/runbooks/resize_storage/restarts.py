@@ -1,7 +1,5 @@
 """Restarts the servers whose file systems grow only when they are mounted again."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

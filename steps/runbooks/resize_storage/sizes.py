@@ -1,7 +1,5 @@
 """Volume sizes as Kubernetes quantities."""
 
-from __future__ import annotations
-
 import math
 
 from steps.clients.kube.quantities import amount, quantity

@@ -4,8 +4,6 @@ The operator never creates a missing StatefulSet. The replacement is therefore s
 and a retry, the exit handler or `reap` can create it from there.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The resize-storage step, which grows the claims, the StatefulSet's claim template and the size in the spec."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, replace
 

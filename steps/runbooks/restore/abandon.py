@@ -1,7 +1,5 @@
 """Abandons unfinished restores, so that the cluster can be backed up again. Live data is not changed."""
 
-from __future__ import annotations
-
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import put_back

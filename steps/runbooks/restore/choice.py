@@ -1,7 +1,5 @@
 """The backup and the binlogs that a run of find-backup or restore has chosen, and the approval of that choice."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection
 from dataclasses import fields

@@ -1,7 +1,5 @@
 """The `clone-backup` step, and the part of the `restore` step that runs after the clone."""
 
-from __future__ import annotations
-
 import os
 from contextlib import closing
 from dataclasses import asdict, replace

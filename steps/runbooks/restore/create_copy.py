@@ -1,7 +1,5 @@
 """The `create-copy` step, which creates a restore's InnoDBCluster from the spec that the `like` parameter selects."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from steps.backups.key_policy import accept_unencrypted

@@ -1,7 +1,5 @@
 """Pure functions that choose the size and settings of the cluster that a restore deploys."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

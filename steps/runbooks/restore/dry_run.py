@@ -1,7 +1,5 @@
 """The plan of a restore, for a dry run or an approval. It lists what would be created, replaced, removed and kept."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from steps.backups.catalog.estimate import estimate_recovery

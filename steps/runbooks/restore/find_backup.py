@@ -1,7 +1,5 @@
 """The `find-backup` step, which checks that a backup can be restored before a cluster is deployed for it."""
 
-from __future__ import annotations
-
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Decides whether a restore makes a successor or a copy, and completes its options accordingly."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from steps.backups.binlogs.archive.documents import DamagedArchive, iso

@@ -1,7 +1,5 @@
 """Checks a finished restore from the application's side, and gives the advice that follows from it."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

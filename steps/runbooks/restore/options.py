@@ -1,7 +1,5 @@
 """The options objects of the restore's steps."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import click

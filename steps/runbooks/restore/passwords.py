@@ -1,7 +1,5 @@
 """Gives restored accounts of `create-database` the passwords in their Secrets, because earlier ones may have leaked."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 

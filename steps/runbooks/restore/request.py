@@ -1,7 +1,5 @@
 """Defines the options that select a backup and the objects to restore, and looks up and leases the backup in S3."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass

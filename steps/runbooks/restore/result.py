@@ -1,7 +1,5 @@
 """The result of a restore: what still differs from the source, its verdict and its summary."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import asdict, dataclass, replace
 

@@ -1,7 +1,5 @@
 """Gives a successor the safeguards and schedules of its source."""
 
-from __future__ import annotations
-
 from steps.backups.catalog.model import Backup
 from steps.backups.like import stored_spec
 from steps.clients.s3.bucket import Bucket

@@ -1,7 +1,5 @@
 """Compares a dump with the space that its target has, before any row is loaded."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -5,8 +5,6 @@ lock and progress in MySQL, from which any later run resumes it. It must also ex
 too slow to make in a run that needs no approval.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from contextlib import closing, nullcontext, suppress

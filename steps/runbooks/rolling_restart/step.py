@@ -1,7 +1,5 @@
 """The rolling-restart step, which restarts each server once. The primary is demoted and then restarted last."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime

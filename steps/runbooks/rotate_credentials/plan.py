@@ -1,7 +1,5 @@
 """Decides what a run does with each account, from its Secret and its password hashes. It sends no requests."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Restarts the Routers one at a time, because a Router reads its password only when it starts."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ A new password is stored under a second key of the same Secret before MySQL is c
 account's key, so the Secret always contains every password that an interrupted run needs.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Mapping

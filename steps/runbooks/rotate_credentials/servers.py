@@ -1,7 +1,5 @@
 """Reads and changes the passwords on a cluster's servers. Statements contain only hashes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 

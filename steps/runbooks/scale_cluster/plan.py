@@ -1,7 +1,5 @@
 """Pure functions that plan the actions for scaling a cluster and find reasons to refuse them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Checks that the remaining members have the data of the servers that are removed."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """The scale-cluster step, which adds or removes Routers and servers, one server at a time, and keeps the quorum."""
 
-from __future__ import annotations
-
 import os
 import secrets
 from collections.abc import Callable

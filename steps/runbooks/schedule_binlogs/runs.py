@@ -1,7 +1,5 @@
 """Starts and replaces the scheduled runs of one cluster. The Workflows themselves are the only state."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """The `schedule-binlogs` step, which reconciles the clusters that have opted in to an archiver or a join guard."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager

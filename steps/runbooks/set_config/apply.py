@@ -1,7 +1,5 @@
 """Functions that set variables on every member of a cluster and restore their previous values."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Pure functions that plan a configuration change by comparing the requested settings with the current values."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Server restarts for static settings, with early detection of a server that fails to start."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Collection, Mapping

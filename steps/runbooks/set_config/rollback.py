@@ -1,7 +1,5 @@
 """The rollback of set-config, which restores the stored configuration and the members' values from the lock."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Any

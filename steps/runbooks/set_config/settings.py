@@ -1,7 +1,5 @@
 """Pure functions that parse the settings requested for a running cluster and check which may be changed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ SET can change a second variable, as a collation does with its character set. An
 refuses to start if the two then disagree. The experiments here change only the variables of one session.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The set-config step, which changes settings on all members and in the stored configuration, or rolls them back."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace

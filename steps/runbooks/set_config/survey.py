@@ -1,7 +1,5 @@
 """Inspection of every member's settings and the stored configuration, before set-config changes anything."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

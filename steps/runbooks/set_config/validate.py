@@ -8,8 +8,6 @@ The checks rely on these behaviours, tested on 9.7:
 - ``SET PERSIST_ONLY`` accepts any number, so the range of a static variable is read from performance_schema.
 """
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Container, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Removes stored settings from a cluster that is degraded or down, possibly because of them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace

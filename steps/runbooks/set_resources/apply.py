@@ -1,7 +1,5 @@
 """Applies a change of resources in a safe order, and watches for pods that cannot run with it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Resizes the buffer pool of running servers, and stores its size for the servers that start later."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 

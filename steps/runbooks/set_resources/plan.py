@@ -1,7 +1,5 @@
 """The planned change, which is also the record for a retry or a rollback, and the pure checks of its memory."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Checks that the namespace's ResourceQuotas have room for the servers' new requests and limits."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.kube.api import Object

@@ -1,7 +1,5 @@
 """Gives more memory to a cluster whose servers are down because of OOM kills."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from steps.clients.kube.api import Object

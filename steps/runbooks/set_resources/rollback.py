@@ -1,7 +1,5 @@
 """Rolls back a change of resources. The rollback is idempotent, and needs only the state in the cluster lock."""
 
-from __future__ import annotations
-
 from steps.clients.kube.pods import name_of
 from steps.cluster.locks.record import ClusterLock, read_annotation, rebuild_advice
 from steps.cluster.model.client import Kube

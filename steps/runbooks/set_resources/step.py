@@ -1,7 +1,5 @@
 """The set-resources step, which changes the CPU, the memory and the buffer pool of all servers, or rolls them back."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property

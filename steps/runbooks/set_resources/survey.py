@@ -1,7 +1,5 @@
 """Reads a cluster's resources and buffer pools, and plans the change, before set-resources changes anything."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 

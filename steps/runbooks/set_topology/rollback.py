@@ -1,7 +1,5 @@
 """The topology-undo step, which restores single-primary mode when the run that changed the mode has ended."""
 
-from __future__ import annotations
-
 from steps.cluster.locks import multi_primary
 from steps.cluster.locks.history import HistoryStore
 from steps.cluster.locks.record import ClusterLock

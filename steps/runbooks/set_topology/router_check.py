@@ -1,7 +1,5 @@
 """A check of each Router's write port, which writes a row through it and waits for the row on every member."""
 
-from __future__ import annotations
-
 from steps.clients.kube.pods import address_of, is_ready, name_of
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, query, session
 from steps.cluster.model.client import Kube

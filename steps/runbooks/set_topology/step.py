@@ -4,8 +4,6 @@ It does not take the cluster lock. The multi-primary annotation is a lock of its
 stores what the rollback needs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property

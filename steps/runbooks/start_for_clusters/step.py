@@ -8,8 +8,6 @@ To keep a missed run from going unnoticed, the step fails if it cannot start a r
 or verification is too old.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Judges the nodes of the candidates for the primary role."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from steps.clients.kube.api import Object

@@ -1,7 +1,5 @@
 """Pure functions that choose the new primary and find reasons to refuse a switch."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The switch-primary step, which makes another member the primary and waits for the Routers to follow."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext

@@ -4,8 +4,6 @@ The preflight makes the plan for a dry run or an approval. The undo step is not 
 itself: it plans under that lock, in the MySQL session that applies the plan, and plans again after each failover.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import closing

@@ -5,8 +5,6 @@ statements. The removed names, and the series that removed them, come from the r
 ``mysqld --verbose --help`` of 8.0.33, 8.4.2 and 9.7.4 with Group Replication loaded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise

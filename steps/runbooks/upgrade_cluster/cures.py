@@ -1,7 +1,5 @@
 """The advice after a refused upgrade: first what removes an obstacle, and then the run that accepts the rest."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.cluster.model.resource import Cluster

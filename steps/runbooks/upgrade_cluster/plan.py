@@ -1,7 +1,5 @@
 """The plan of an upgrade, with its obstacles and rollback options, formatted for dry runs and errors."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

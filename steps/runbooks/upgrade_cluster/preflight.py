@@ -1,7 +1,5 @@
 """The checks before an upgrade: upgrade path, configuration, accounts, group health and backups."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import TYPE_CHECKING

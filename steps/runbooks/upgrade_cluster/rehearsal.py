@@ -1,7 +1,5 @@
 """Lets a scratch server of the new series judge a cluster's definitions, because that upgrade cannot be undone."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import tempfile

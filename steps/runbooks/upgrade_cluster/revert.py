@@ -1,7 +1,5 @@
 """Guards against a GitOps sync that reverts `spec.version`, which would start the old image on upgraded data files."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from steps.cluster.model.resource import Cluster

@@ -1,7 +1,5 @@
 """The rolling upgrade, which sets the new version and then replaces and verifies the Routers and each server."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field

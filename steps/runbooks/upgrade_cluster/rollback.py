@@ -5,8 +5,6 @@ does not replace them. Upgraded members are downgraded one at a time, as in a ro
 already changed their data files, nothing is forced and the group keeps serving.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 A backup may run between the two steps, so check-upgrade asks for the approval itself, with parts of the frame.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Inspection of the servers and Kubernetes objects for anything that an upgrade may break."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

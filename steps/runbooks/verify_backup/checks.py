@@ -1,7 +1,5 @@
 """The `verify-checks` step, which runs all checks on the restored data."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The options and files with which the steps of a verification pass records to each other."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

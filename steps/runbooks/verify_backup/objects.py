@@ -1,7 +1,5 @@
 """The `verify-objects` step, which checks the size and SHA-256 of every file listed in tiphys.json."""
 
-from __future__ import annotations
-
 import hashlib
 import threading
 import time

@@ -1,7 +1,5 @@
 """Restores a physical backup into a scratch cluster, and checks its tables."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """The `verify-replay` step, which replays the binlog archive into the scratch cluster and measures the RPO."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from contextlib import closing

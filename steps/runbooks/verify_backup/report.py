@@ -1,7 +1,5 @@
 """The `verify-report` and `verify-late-report` steps, which decide the verdict and write the report."""
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import closing

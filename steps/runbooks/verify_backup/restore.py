@@ -1,7 +1,5 @@
 """The `verify-restore` step, which runs the regular restore into the scratch cluster and records the result."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 It writes a `VerificationRequest` for the later steps.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The second pass over a SQL file, which yields the statements to run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

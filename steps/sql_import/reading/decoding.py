@@ -1,7 +1,5 @@
 """Removes the compression and the byte order mark of a SQL file, and converts UTF-16 to UTF-8."""
 
-from __future__ import annotations
-
 import codecs
 import re
 import struct

@@ -1,7 +1,5 @@
 """Recognizes the statements of a plain dump, and raises NotPlain for any other. Both passes use the same rules."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """The statements of a SQL file, and the results of the two passes over it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Adapts the definitions of views and stored programs."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from steps.clients.mysql.connection import quoted

@@ -1,7 +1,5 @@
 """Checks that an INSERT statement has only constant values, and splits a large one between its rows."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 

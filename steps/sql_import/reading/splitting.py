@@ -1,7 +1,5 @@
 """Splits a SQL file into statements, with the rules of the mysql client."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

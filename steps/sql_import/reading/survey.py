@@ -1,7 +1,5 @@
 """The first pass over a SQL file, which finds what it creates and whether it can be imported."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from steps.sql_import.reading.interpreter import Interpreter

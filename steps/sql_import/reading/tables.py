@@ -1,7 +1,5 @@
 """Checks and adapts CREATE TABLE statements."""
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise
 

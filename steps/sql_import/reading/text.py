@@ -1,7 +1,5 @@
 """The quoted strings and comments of a statement."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 

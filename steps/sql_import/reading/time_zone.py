@@ -1,7 +1,5 @@
 """Refuses TIMESTAMP values for which neither the file nor the user has named a time zone."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 

@@ -1,7 +1,5 @@
 """Evaluates the SET statements of a plain dump. Those of a script are followed only to read its text."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Runs purge-binlogs against test servers, whose files are on this machine."""
 
-from __future__ import annotations
-
 import subprocess
 
 from steps.clients.kube.api import ExecResult

@@ -1,7 +1,5 @@
 """The sample dump that MySQL Shell wrote, and helpers that change, restore and check it."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """Requests, Workflows and volume claims for tests of scratch clusters."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from steps.backups.scratch.cluster import scratch_name

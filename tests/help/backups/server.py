@@ -3,8 +3,6 @@
 This mysqld is not in a replication group, so it accepts rows in tables without a primary key. It is not crash-safe.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """An InnoDBCluster with the fields that Oracle's Helm chart renders, and a certificate for it."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The Kubernetes objects and the Router that make the shared group of three servers a cluster."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from typing import Any

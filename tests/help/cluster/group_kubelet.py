@@ -1,7 +1,5 @@
 """Simulates the kubelet and the operator for a real group, so that steps can restart its members."""
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import Any

@@ -1,7 +1,5 @@
 """Input for the findings of check-cluster. `GOOD` describes a cluster without findings."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from steps.cluster.state.facts.values import Facts, Queues, Route

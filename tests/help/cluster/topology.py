@@ -1,7 +1,5 @@
 """Builds a group's topology from the states of its members."""
 
-from __future__ import annotations
-
 from steps.cluster.state.topology import Member, Topology
 
 

@@ -1,7 +1,5 @@
 """Input for a drill's safety checks. The defaults describe a cluster that passes all of them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from steps.cluster.state.topology import Member, Topology

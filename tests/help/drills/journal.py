@@ -1,7 +1,5 @@
 """Creates the ConfigMap of the drill journal on a bare API server. On a full platform, the manifests create it."""
 
-from __future__ import annotations
-
 from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
 from steps.cluster.model.client import Kube
 

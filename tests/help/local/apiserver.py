@@ -4,8 +4,6 @@ The server runs in a thread of the test process and starts in milliseconds. Test
 `ApiServerProcess` instead.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """A relay in front of the local gateway, which answers as Argo Events does."""
 
-from __future__ import annotations
-
 import http.client
 import threading
 from collections.abc import Iterator

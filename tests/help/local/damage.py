@@ -1,7 +1,5 @@
 """Kill servers of the local platform, and damage them so that they cannot start again."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """Runs a workflow on the local engine's core logic, with scripted pods, a simulated clock and no API server."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Helpers for gateway and CLI tests, including a runbook with every kind of parameter."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import http.client

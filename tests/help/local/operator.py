@@ -1,7 +1,5 @@
 """Builders of member and group states, for tests of the operator's decisions."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Helpers for tests of the local platform: free networks and ports, home directories, and processes."""
 
-from __future__ import annotations
-
 import functools
 import os
 import random

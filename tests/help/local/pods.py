@@ -1,7 +1,5 @@
 """Run an API server, controllers, kubelet and proxy as real processes for a test."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

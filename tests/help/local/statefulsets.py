@@ -1,7 +1,5 @@
 """A sample StatefulSet, for tests of the local controller's plans."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tiphys.local.controllers import statefulset as statefulset_plan

@@ -1,7 +1,5 @@
 """Clients that keep a server busy. They call stored procedures, which cost the test process little CPU time."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Real MySQL servers for tests: a replication group of a few mysqld processes on loopback addresses."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Clients that keep logging in while a test changes passwords."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor

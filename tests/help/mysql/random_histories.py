@@ -5,8 +5,6 @@ transactions are skipped. The statements therefore select rows by key, list all 
 rows. The manual lists the kinds of statement for which SQL and row events can give different results.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import mysql.connector

@@ -1,7 +1,5 @@
 """The seed, the fixed regression cases and the cleanup for tests with random schemas."""
 
-from __future__ import annotations
-
 import os
 import random
 from typing import Any

@@ -3,8 +3,6 @@
 Random column types and values are in `random_tables`.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Draws random tables and creates them on a server."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from contextlib import suppress

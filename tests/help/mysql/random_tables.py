@@ -5,8 +5,6 @@ restore to reproduce whatever the server stored. Tests skip tables that the serv
 size.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from functools import cache

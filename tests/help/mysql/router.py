@@ -4,8 +4,6 @@ It runs as a separate process (``python router_help.py ADDRESS SERVER...``) so t
 clients.
 """
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

@@ -4,8 +4,6 @@ This is the test oracle for backups, so it imports nothing from steps/. Backups 
 this module reads the data dictionary and the grant tables.
 """
 
-from __future__ import annotations
-
 import hashlib
 from typing import Any
 

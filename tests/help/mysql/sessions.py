@@ -1,7 +1,5 @@
 """Sessions of an ordinary account that hold a transaction or a lock, or that wait for one."""
 
-from __future__ import annotations
-
 from concurrent.futures import wait
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace

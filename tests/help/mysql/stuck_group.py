@@ -1,7 +1,5 @@
 """Makes a group of one wait forever for a member that died while joining."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -1,7 +1,5 @@
 """Makes the shared MySQL server present different certificates."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Payloads, pods and a real Alertmanager for the tests of alerts."""
 
-from __future__ import annotations
-
 import functools
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """A sample dead letter, and the run that its event would have started."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A local HTTP receiver for notifications, and builders of sample Workflows with an Argo status."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Installs programs from conda-forge into the project's cache. The installer verifies each package's checksum."""
 
-from __future__ import annotations
-
 import fcntl
 import shutil
 import subprocess

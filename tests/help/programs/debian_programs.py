@@ -1,7 +1,5 @@
 """Unpacks Debian's packages of Prometheus's programs into the project's cache."""
 
-from __future__ import annotations
-
 import fcntl
 import subprocess
 import tempfile

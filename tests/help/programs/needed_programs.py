@@ -3,8 +3,6 @@
 Run it with `python -m` to install those of `make test`, or the programs that its arguments name.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Synthetic game day data: its state, its drills' reports, and history records."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from steps.runbooks.game_day import plan

@@ -1,7 +1,5 @@
 """Builds the input for `incident-report` from the recordings in tests/data/incidents."""
 
-from __future__ import annotations
-
 import copy
 import functools
 import json

@@ -1,7 +1,5 @@
 """Clusters that an abandoned drill has locked, for tests of rollbacks and the reap step."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

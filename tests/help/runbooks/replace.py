@@ -1,7 +1,5 @@
 """Helpers for tests of `restore replace=true`: small backups, and restores that are killed at a chosen statement."""
 
-from __future__ import annotations
-
 import re
 import threading
 import uuid

@@ -1,7 +1,5 @@
 """A cluster of one server with a backup, on which tests run the steps of `restore`."""
 
-from __future__ import annotations
-
 import pytest
 
 from steps.clients.s3.bucket import Bucket

@@ -1,7 +1,5 @@
 """Runs the step of switch-primary in this process."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from steps.runbooks.switch_primary.step import SwitchPrimaryOutputs, switch_primary

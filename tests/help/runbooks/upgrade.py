@@ -1,7 +1,5 @@
 """Runs upgrade-cluster on a real group, with a simulated image registry and operator."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from typing import Any

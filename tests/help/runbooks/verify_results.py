@@ -1,7 +1,5 @@
 """Synthetic results of a backup verification that passed."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Any
 

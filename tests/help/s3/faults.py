@@ -1,7 +1,5 @@
 """A real S3 server, and a proxy in front of it that injects network and server faults."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """A private versitygw with an empty bucket. Tests that use it also need the fixture `versitygw`."""
 
-from __future__ import annotations
-
 import subprocess
 import time
 from collections.abc import Iterator

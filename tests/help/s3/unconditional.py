@@ -1,7 +1,5 @@
 """A bucket that behaves as if its server ignored or rejected If-None-Match."""
 
-from __future__ import annotations
-
 from botocore.exceptions import ClientError
 
 from steps.clients.s3.bucket import Bucket

@@ -1,7 +1,5 @@
 """Wait for a cluster to become healthy, with diagnostics if it does not."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Record an operator's changes to a cluster, and compare them with the recorded behaviour of Oracle's operator."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import tomllib

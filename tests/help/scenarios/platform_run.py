@@ -1,7 +1,5 @@
 """A local platform for scenario tests, controlled through the `tiphys` command."""
 
-from __future__ import annotations
-
 import functools
 import json
 import os

@@ -1,7 +1,5 @@
 """Causes full volumes and OOM kills on the local platform, and starts the work that could block their cures."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """Reads the phases, pods and processes of a run on the local platform."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

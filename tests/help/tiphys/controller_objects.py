@@ -1,7 +1,5 @@
 """Creates the Deployments of the controllers that `tiphys doctor` and `tiphys install` look for."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tiphys.clients.objects import ObjectClient

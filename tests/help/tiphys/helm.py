@@ -1,7 +1,5 @@
 """Runs real Helm on the chart."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

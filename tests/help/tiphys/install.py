@@ -1,7 +1,5 @@
 """Runs the install commands against an in-process API server, as a cluster or namespace administrator."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

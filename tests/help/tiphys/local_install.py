@@ -1,7 +1,5 @@
 """Runs the install commands against the shared API server, as if it belonged to a local platform."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

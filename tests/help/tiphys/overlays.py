@@ -1,7 +1,5 @@
 """The path of the manifests folder, and a helper that indexes objects by group, kind and name."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Runs real promtool on the rendered alerting rules and on the dashboard's queries."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Mapping, Sequence

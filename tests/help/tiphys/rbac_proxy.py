@@ -4,8 +4,6 @@ The proxy reads the RBAC rules from the given manifests. It responds to forbidde
 same rules to answer SelfSubjectAccessReviews.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import threading

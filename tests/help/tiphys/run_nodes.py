@@ -1,7 +1,5 @@
 """Builds a Workflow from its status nodes, for tests of the CLI's views."""
 
-from __future__ import annotations
-
 from typing import Any
 
 

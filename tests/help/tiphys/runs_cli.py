@@ -1,7 +1,5 @@
 """Creates Workflows on an API server, and runs the CLI against them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Sample webhook deliveries from GitHub."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from steps.core.parameters import Parameter

@@ -1,7 +1,5 @@
 """Check API requests against the RBAC rules in manifests/base/roles.yaml."""
 
-from __future__ import annotations
-
 import functools
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Normalizes a typed value as the CLI, the webhook and the step do."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

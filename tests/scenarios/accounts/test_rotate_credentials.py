@@ -1,7 +1,5 @@
 """Tests of rotate-credentials on the local platform, with real Routers, the archiver and recoveries."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Iterator

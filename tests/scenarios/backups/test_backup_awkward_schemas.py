@@ -1,7 +1,5 @@
 """Tests of backup, restore and verify-backup with all cases from tests/data/awkward-schemas in one cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests of backup and restore into a new cluster, while steps and servers are killed."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -1,7 +1,5 @@
 """Tests of restoring, verifying and pruning a backup on the local platform."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tests of restoring a `method=operator` backup with the restore runbook and with the operator's initDB."""
 
-from __future__ import annotations
-
 import base64
 import time
 from typing import Any

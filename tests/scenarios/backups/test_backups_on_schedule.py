@@ -1,7 +1,5 @@
 """Tests of scheduled backups and pruning on the local platform."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Tests that a deleted cluster can be redeployed on its old volumes without losing data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

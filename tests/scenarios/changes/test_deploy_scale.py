@@ -1,7 +1,5 @@
 """Tests of deploying, loading, checking and scaling a cluster on the local platform."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Tests that a server which is added to a running cluster gets its settings, however its run has ended."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import count

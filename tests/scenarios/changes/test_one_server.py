@@ -1,7 +1,5 @@
 """Tests of settings, restarts and upgrades on a single-server cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

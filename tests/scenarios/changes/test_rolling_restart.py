@@ -1,7 +1,5 @@
 """Tests of rolling-restart under write load and with a primary that is missing from the metadata."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

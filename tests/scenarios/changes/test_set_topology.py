@@ -1,7 +1,5 @@
 """Tests of set-topology on the local platform."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

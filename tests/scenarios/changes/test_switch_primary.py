@@ -1,7 +1,5 @@
 """Tests of the switch-primary webhook and the calendar trigger on the local platform."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests of upgrade-cluster on the local platform, under write load."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.help.scenarios.cluster_health import wait_until_healthy

@@ -1,7 +1,5 @@
 """Tests that the chaos benchmark detects resources left by a drill, and that a short run finds none."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

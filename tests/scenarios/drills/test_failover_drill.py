@@ -1,7 +1,5 @@
 """Tests of failover drills on the local platform, with real servers and Routers."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

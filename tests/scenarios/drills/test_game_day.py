@@ -1,7 +1,5 @@
 """Tests of a game day with two drills on the local platform."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

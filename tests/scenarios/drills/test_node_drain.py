@@ -1,7 +1,5 @@
 """Tests of node drain drills on the local platform."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

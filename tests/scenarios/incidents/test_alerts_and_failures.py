@@ -1,7 +1,5 @@
 """Tests that alerts and real failures start an incident report on the local platform, and that drills do not."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests of incident-report on real failures of a three-server cluster."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

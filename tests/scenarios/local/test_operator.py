@@ -1,7 +1,5 @@
 """Tests of the local operator with real servers and Routers, while its processes are killed."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import functools

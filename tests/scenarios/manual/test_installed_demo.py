@@ -1,7 +1,5 @@
 """Tests that install the wheel with `uv tool install` and run `tiphys demo` in an empty directory."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

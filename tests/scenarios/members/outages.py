@@ -1,7 +1,5 @@
 """A cluster in which tests cause outages, with clients that write to every server that lets them."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 import time

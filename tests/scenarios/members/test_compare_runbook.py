@@ -1,7 +1,5 @@
 """Tests of compare-members on the local platform."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

@@ -1,7 +1,5 @@
 """Tests of the recorded outages: what the local operator does, and what the runbooks advise."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests of rebuild-member on the local platform, with real servers and the advice that leads to it."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

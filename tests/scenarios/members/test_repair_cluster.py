@@ -1,7 +1,5 @@
 """Tests of repair-cluster on the local platform, with real servers that are killed, damaged and isolated."""
 
-from __future__ import annotations
-
 import os
 import random
 import re

@@ -1,7 +1,5 @@
 """Tests of purge-binlogs on the local platform, with a running archiver."""
 
-from __future__ import annotations
-
 import random
 import time
 from contextlib import suppress

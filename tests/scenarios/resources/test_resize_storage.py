@@ -1,7 +1,5 @@
 """Tests of resize-storage on the local platform, with real servers and each kind of storage class."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

@@ -1,7 +1,5 @@
 """Tests of purge-binlogs, resize-storage and set-resources on the broken clusters that need them."""
 
-from __future__ import annotations
-
 import pytest
 
 from steps.clients.kube.pods import name_of

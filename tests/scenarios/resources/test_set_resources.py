@@ -1,7 +1,5 @@
 """Tests of set-resources on the local platform. Each test starts from the sizes that the previous one left."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tests of a restore with like=backup after the source cluster, which operator 9.1 created, was deleted."""
 
-from __future__ import annotations
-
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session

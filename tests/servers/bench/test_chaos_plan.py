@@ -1,7 +1,5 @@
 """Tests of the chaos benchmark's planning and summaries. A scenario test runs the benchmark itself."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that the step image contains everything that the steps need, and that its SBOM is complete."""
 
-from __future__ import annotations
-
 import importlib.util
 import json
 import re

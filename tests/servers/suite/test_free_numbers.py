@@ -1,7 +1,5 @@
 """Concurrent test processes never reserve the same network or port."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests that a unit test fails if it starts a process or uses a socket, and that the error says where to move it."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

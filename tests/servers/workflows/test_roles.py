@@ -1,7 +1,5 @@
 """Tests that the steps' Roles allow their Kubernetes requests. The local platform does not enforce RBAC."""
 
-from __future__ import annotations
-
 import ast
 import functools
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The manifests of a released version must not change."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

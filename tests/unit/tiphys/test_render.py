@@ -1,7 +1,5 @@
 """Tests of manifest rendering: unambiguous YAML strings, deterministic output and detection of outdated files."""
 
-from __future__ import annotations
-
 import functools
 import itertools
 import random

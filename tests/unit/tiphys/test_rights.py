@@ -1,7 +1,5 @@
 """Tests that the RBAC permissions page matches the roles."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.help import PROJECT

@@ -1,7 +1,5 @@
 """Tests of the drill templates: the approval form, and the release of the cluster lock."""
 
-from __future__ import annotations
-
 import pytest
 
 from workflows import failover_drill, game_day, node_drain_drill

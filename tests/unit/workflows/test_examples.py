@@ -1,7 +1,5 @@
 """The examples use valid Kubernetes fields, and meet the restricted Pod Security level and a quota."""
 
-from __future__ import annotations
-
 import json
 import re
 import runpy

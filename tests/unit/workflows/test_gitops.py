@@ -1,7 +1,5 @@
 """Tests of detecting Argo CD, Flux and Helm, and of the change that runbooks print for users to commit to Git."""
 
-from __future__ import annotations
-
 import json
 import textwrap
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests that the hourly check emits metrics for every cluster while starting only one pod."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Tests of the `restore` template: its parameters, its steps and their arguments."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

@@ -1,7 +1,5 @@
 """Tests of every pair of runbooks: the declarations predict what the rendered manifests do on the engine's locks."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 from functools import partial

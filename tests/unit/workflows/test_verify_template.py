@@ -1,7 +1,5 @@
 """Tests of the `verify-backup` template: its parameters, mutex, steps and exit handler."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

@@ -1,7 +1,5 @@
 """Tests of the forms, targets, locks and schedules of the deploy, scale, load and check templates."""
 
-from __future__ import annotations
-
 import importlib
 import re
 from typing import Any

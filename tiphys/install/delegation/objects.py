@@ -1,7 +1,5 @@
 """Builds the objects of delegation, and adapts the other objects of an installation to it."""
 
-from __future__ import annotations
-
 from steps.clients.kube.api import Object
 from steps.cluster.model.people import DELEGATION
 from tiphys.clients.s3 import REPORTS_SECRET

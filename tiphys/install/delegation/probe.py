@@ -1,7 +1,5 @@
 """Finds out whether the API server enforces the admission policy."""
 
-from __future__ import annotations
-
 from steps.cluster.model.people import SUBMITTED_BY
 from steps.core import polling
 from tiphys.argo.arguments import workflow

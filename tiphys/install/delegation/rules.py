@@ -1,7 +1,5 @@
 """The rules of the admission policy. Each lists what is allowed, so a field that Argo adds later is denied."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The variables of the admission policy, in CEL: the runbooks' declarations, the user's rights and the request."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Connection settings for an API server, from the local platform's home directory or a pod's ServiceAccount."""
 
-from __future__ import annotations
-
 import os
 import ssl
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ Steps and kubectl use the official clients. The controllers, kubelet, operator, 
 because they run on an event loop and keep watches open indefinitely. Objects are plain dicts in the API's format.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

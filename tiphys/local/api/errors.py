@@ -1,7 +1,5 @@
 """Exceptions for Kubernetes API errors, selected by HTTP status and reason."""
 
-from __future__ import annotations
-
 from typing import Any
 
 

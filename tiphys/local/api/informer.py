@@ -4,8 +4,6 @@ The design follows Kubernetes' client-go. An informer keeps a cache current with
 a key to a queue. Workers take keys from the queue and reconcile the corresponding objects from the cache.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

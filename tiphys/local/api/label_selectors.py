@@ -1,7 +1,5 @@
 """Evaluation of LabelSelector objects (``matchLabels`` and ``matchExpressions``)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from steps.clients.kube.api import Object

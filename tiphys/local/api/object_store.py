@@ -4,8 +4,6 @@ The endpoint and credentials come from the Secret `tiphys-s3`. The S3 server may
 finishes, so every transfer is retried until a timeout.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """Pure functions that inspect and build Kubernetes objects."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -8,8 +8,6 @@ A column is written as ``Name=value`` or ``Name=value:type``. A column with a le
 wide``. The value is a dotted path into the object, or the name of a function in `tiphys.local.apiserver.tables`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 AGE = "Age=.metadata.creationTimestamp:date"

@@ -1,7 +1,5 @@
 """Timestamps in the Kubernetes format (RFC 3339, UTC, whole seconds), and durations in Go's format."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 

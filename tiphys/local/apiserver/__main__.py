@@ -1,7 +1,5 @@
 """Run the API server: ``python -m tiphys.local.apiserver --home HOME``."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sqlite3

@@ -12,8 +12,6 @@ metadata.managedFields stores each manager's fields in the FieldsV1 format, in w
 merge key and empty maps are atomic values.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Container selection and log file paths for pod log and exec requests."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

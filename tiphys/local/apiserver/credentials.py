@@ -4,8 +4,6 @@ kubectl (client-go) sends a kubeconfig's bearer token only over TLS, so the serv
 platform's own processes use plain HTTP. The kubeconfig uses TLS and contains this certificate as its CA.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import secrets
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Kubernetes' default values for the fields that controllers and clients rely on."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from http import HTTPStatus
 from typing import Any, Protocol

@@ -5,8 +5,6 @@ parameter. The OpenAPI documents do not advertise strategic merge patch, so kube
 built-in types. This server uses the same keys.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any
 

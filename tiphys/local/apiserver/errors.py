@@ -1,7 +1,5 @@
 """Constructors for `ApiError` and Status objects, with the same messages as Kubernetes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """The pods/eviction and pods/binding subresources."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Any
 

@@ -5,8 +5,6 @@ and 4 for the terminal size. In v5, 255 followed by a channel number closes that
 environment and working directory of the container's main process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import json

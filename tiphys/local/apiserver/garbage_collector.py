@@ -1,7 +1,5 @@
 """Garbage collection of orphaned dependents, the contents of terminating namespaces, and old Events."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from datetime import UTC, datetime, timedelta

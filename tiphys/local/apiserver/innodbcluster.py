@@ -5,8 +5,6 @@ operator reads them. The CRD allows names of up to 40 characters, but the operat
 longer names from them. This schema enforces the operator's limit.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Kubernetes semantics for create, update and delete: versions, grace periods, finalizers and preconditions."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Handlers for get, list and watch requests, with selectors and pagination."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """The pods/log subresource, which serves a container's log file and supports tail and follow."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from pathlib import Path

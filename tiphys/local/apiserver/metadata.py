@@ -1,7 +1,5 @@
 """Server-managed metadata fields, and validation of names, labels and annotations."""
 
-from __future__ import annotations
-
 import re
 import uuid
 from typing import Any

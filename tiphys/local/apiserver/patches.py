@@ -5,8 +5,6 @@ supported directives are ``$patch: delete|replace|merge``, ``$deleteFromPrimitiv
 ``$setElementOrder/FIELD``.
 """
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

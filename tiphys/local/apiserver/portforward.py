@@ -4,8 +4,6 @@ The first byte of each message is the channel: 0 for data and 1 for an error. Th
 both channels. kubectl uses SPDY instead, which is not supported.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import closing, suppress
 

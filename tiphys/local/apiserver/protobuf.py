@@ -5,8 +5,6 @@ and an envelope that contains the object's type and the object. Field numbers co
 files. Fields that are not in the tables below are rejected, never silently dropped.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Parsing of request paths, bodies and query parameters."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass

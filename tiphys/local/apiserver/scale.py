@@ -1,7 +1,5 @@
 """The scale subresource of StatefulSets, Deployments and ReplicaSets (autoscaling/v1)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from aiohttp import web

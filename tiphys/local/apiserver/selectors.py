@@ -5,8 +5,6 @@ Label selectors use the Kubernetes grammar: ``a=b``, ``a==b``, ``a!=b``, ``a in 
 indexes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Any

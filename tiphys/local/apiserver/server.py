@@ -1,7 +1,5 @@
 """The API server's HTTP layer: authentication, routing and error responses."""
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import logging

@@ -5,8 +5,6 @@ SQLite runs in WAL mode with synchronous=NORMAL. A committed write survives kill
 still consistent, but the most recent writes may be lost.
 """
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from collections import deque

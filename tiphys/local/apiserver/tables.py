@@ -1,7 +1,5 @@
 """Server-side printing, which returns objects as a Table with the columns defined in the registry."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from typing import Any

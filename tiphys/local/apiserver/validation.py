@@ -4,8 +4,6 @@ This is a subset of Kubernetes' validation. It covers the rules that a faulty Ti
 The type checks run before defaulting and validation, so that both can rely on the object's structure.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 from collections.abc import Callable

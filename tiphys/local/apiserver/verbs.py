@@ -1,7 +1,5 @@
 """HTTP handlers for create, get, update, patch and delete."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from aiohttp import web

@@ -1,7 +1,5 @@
 """Delivery of committed changes to the clients that are watching each resource."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """Access an S3 bucket using ``~/.aws`` files stored in a Secret, as Oracle's operator does."""
 
-from __future__ import annotations
-
 import configparser
 from collections.abc import Mapping
 

@@ -5,8 +5,6 @@ account in the `{cluster}-backup` Secret lacks the privileges to read them. As w
 dump excludes the server's system schemas and accounts but includes the cluster metadata and the operator's accounts.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Mapping, Sequence

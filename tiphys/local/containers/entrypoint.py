@@ -4,8 +4,6 @@ Run it as ``python -m tiphys.local.containers.entrypoint ROLE``. The local kubel
 real cluster, all containers share this image, so `ROLE` selects the program instead (see `images.launch`).
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Argument parsing, logging and Kubernetes API access shared by the programs that run inside pods."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """Map the containers of Oracle's images to local programs: mysqld, mysqlrouter and the operator's helpers."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shlex

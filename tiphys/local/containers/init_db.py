@@ -5,8 +5,6 @@ is written to the binary log, skips accounts unless `loadUsers` is set, and igno
 sidecar, this module uses the Tiphys loader, which records the load in the `tiphys` schema.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

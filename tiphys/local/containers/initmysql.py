@@ -1,7 +1,5 @@
 """The `initmysql` init container, which creates a new member's data directory and never modifies existing data."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Generate a server's my.cnf from the platform defaults, the cluster's settings and the pod's identity."""
 
-from __future__ import annotations
-
 import ipaddress
 from dataclasses import dataclass
 from pathlib import Path

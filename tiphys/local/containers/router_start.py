@@ -1,7 +1,5 @@
 """The `router` container, which generates a MySQL Router configuration from API objects and then runs Router."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The `sidecar` container, which creates the server's local accounts, marks the pod as configured and sleeps."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import sys

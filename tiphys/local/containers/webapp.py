@@ -10,8 +10,6 @@ Both commands read DB_HOST, DB_PORT, DB_NAME, DB_USER and DB_PASSWORD from the e
 PORT, and `database` also reads ADMIN_USER and ADMIN_PASSWORD.
 """
 
-from __future__ import annotations
-
 import asyncio
 import html
 import os

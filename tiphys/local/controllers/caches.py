@@ -1,7 +1,5 @@
 """The informers that all controllers share, and the controllers' base class."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from abc import ABC, abstractmethod

@@ -1,7 +1,5 @@
 """Binds PersistentVolumeClaims to directories, and removes the directory when a deleted claim is no longer in use."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import shutil

@@ -3,8 +3,6 @@
 The logic follows the Kubernetes Deployment controller, without pausing, progress deadlines or rollback.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

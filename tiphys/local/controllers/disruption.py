@@ -3,8 +3,6 @@
 The API server performs the eviction. It decrements the allowed disruptions and records the pod in ``disruptedPods``.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The Endpoints controller, which lists the ready and unready pod addresses of each Service."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

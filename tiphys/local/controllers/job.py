@@ -3,8 +3,6 @@
 As in Kubernetes (``job_controller.go``), the backoff starts at 10 s and doubles with each further failure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any

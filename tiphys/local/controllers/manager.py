@@ -1,7 +1,5 @@
 """Runs all controllers of the platform in one process."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import Protocol

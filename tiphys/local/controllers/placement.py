@@ -4,8 +4,6 @@ Volumes do not restrict placement. All nodes of the local platform share one dis
 every node.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

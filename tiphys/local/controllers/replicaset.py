@@ -1,7 +1,5 @@
 """The ReplicaSet controller, which maintains the desired number of pods."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from steps.clients.kube.api import Object

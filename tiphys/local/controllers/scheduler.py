@@ -1,7 +1,5 @@
 """The scheduler, which binds pods to nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import Any

@@ -4,8 +4,6 @@ The logic follows the Kubernetes StatefulSet controller, with one simplification
 template, and old templates are not kept. A pod below ``partition`` is therefore recreated from the new template.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Mapping, Sequence

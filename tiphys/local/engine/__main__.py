@@ -1,7 +1,5 @@
 """Run the workflow engine: ``python -m tiphys.local.engine --home HOME``."""
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import logging

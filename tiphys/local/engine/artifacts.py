@@ -1,7 +1,5 @@
 """Collection of a finished pod's output parameters and artifacts."""
 
-from __future__ import annotations
-
 import json
 import logging
 from pathlib import Path

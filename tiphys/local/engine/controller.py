@@ -9,8 +9,6 @@ This order lets the engine recover from being killed at any point:
 - A lock is always recorded before a step that relies on it starts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict

@@ -4,8 +4,6 @@
 recording it does not create a duplicate.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from dataclasses import dataclass, field

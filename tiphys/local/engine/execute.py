@@ -1,7 +1,5 @@
 """Execution of container, steps and suspend templates, modelled on Argo's executeTemplate."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from datetime import datetime, timedelta

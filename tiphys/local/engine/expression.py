@@ -6,8 +6,6 @@ The parser supports literals, lists, maps, member and index access (including ``
 Times can be subtracted, as in ``(now() - time).Seconds()``. Any other syntax is an error.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -5,8 +5,6 @@ priority and then by creation time, and only the head of a queue is served. A wa
 also blocks the queues of its other locks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Names, IDs, durations and phases in the formats of Argo Workflows (see workflow/util/pod_name.go and NodeID)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field

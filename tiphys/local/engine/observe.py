@@ -1,7 +1,5 @@
 """Updates node phases and outputs from pods, and stops pods as needed. Modelled on Argo's podReconciliation."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from datetime import timedelta

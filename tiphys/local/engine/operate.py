@@ -12,8 +12,6 @@ Intentional differences from Argo:
 - A workflow that is terminated while it waits for a lock fails immediately.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field

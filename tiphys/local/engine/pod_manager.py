@@ -1,7 +1,5 @@
 """Management of workflow pods: indexing, creation, termination and output collection."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

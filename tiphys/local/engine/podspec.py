@@ -1,7 +1,5 @@
 """Construction of a step's Pod from a container template whose variables have been substituted."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Evaluation of retryStrategy, which decides whether and when to retry. Modelled on Argo's processNodeRetries."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import datetime

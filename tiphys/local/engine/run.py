@@ -1,7 +1,5 @@
 """The mutable state of one workflow reconciliation: nodes, variables and pending actions."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The variables available in templates, which come from the workflow, template inputs and earlier steps."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Resolution of a Workflow's effective spec, its parameter values and its template references."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ A step with `withParam` is expanded into one step per item, as in Argo's expandS
 are not aggregated, so later steps cannot refer to them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from typing import Any

@@ -5,8 +5,6 @@ Argo substitutes that too, which lets a webhook caller inject variables into a c
 Argo Workflows 4.1.2). This engine keeps such a value as literal text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

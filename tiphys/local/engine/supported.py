@@ -1,7 +1,5 @@
 """The workflow fields that the engine supports or ignores, and a check that reports all other fields by path."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Split an expression or a `when` condition into tokens: numbers, strings, names and operators."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

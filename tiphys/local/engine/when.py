@@ -1,7 +1,5 @@
 """Evaluation of ``when`` conditions. They use govaluate syntax, in which an unquoted word is a string."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

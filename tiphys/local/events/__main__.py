@@ -1,7 +1,5 @@
 """Run the gateway for webhooks, calendars and watches: ``python -m tiphys.local.events --home HOME``."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

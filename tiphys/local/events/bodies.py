@@ -1,7 +1,5 @@
 """Size-limited reading and strict parsing of webhook request bodies."""
 
-from __future__ import annotations
-
 import json
 import math
 from http import HTTPStatus

@@ -5,8 +5,6 @@ and ``EXDATE:`` lines for excluded days. See pkg/eventsources/sources/calendar/s
 pkg/shared/util/recurrence.go in argo-events.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta

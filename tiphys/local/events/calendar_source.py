@@ -10,8 +10,6 @@ missed. A changed schedule applies only from the time of the change, whereas Arg
 new schedule since the last recorded event.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

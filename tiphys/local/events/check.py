@@ -1,7 +1,5 @@
 """Validation of EventSources and Sensors. Every field that the gateway does not support is reported by path."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from eventsources.nulls import GITHUB_PARAMETERS, WEBHOOK_PARAMETERS, nullable_parameters

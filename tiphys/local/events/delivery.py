@@ -3,8 +3,6 @@
 The behaviour follows pkg/sensors/listener.go and pkg/shared/util/retry.go in argo-events, and go.uber.org/ratelimit.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from dataclasses import dataclass

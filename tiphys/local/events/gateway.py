@@ -1,7 +1,5 @@
 """The HTTP handler for webhooks, which authenticates and validates requests and accepts their workflows."""
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import json

@@ -4,8 +4,6 @@ This follows pkg/eventsources/sources/github/start.go in argo-events and GitHub'
 legacy SHA-1 signature, which is not accepted.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from http import HTTPStatus

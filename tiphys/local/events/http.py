@@ -4,8 +4,6 @@ By default, aiohttp includes the line that it could not parse in the response an
 header, it may contain the bearer token.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import Any

@@ -5,8 +5,6 @@ Each run gets its own Lua state, with memory and instruction limits. Values are 
 and objects, and a table with integer keys becomes a list.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -3,8 +3,6 @@
 Wildcards, queries, modifiers and multipaths are rejected. See SYNTAX.md in github.com/tidwall/gjson.
 """
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import Any
 

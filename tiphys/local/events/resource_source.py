@@ -4,8 +4,6 @@ See pkg/eventsources/sources/resource/start.go in argo-events. As in Argo Events
 is down are lost.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 

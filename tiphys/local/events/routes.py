@@ -1,7 +1,5 @@
 """The gateway's routing table, built from EventSources, Sensors, Secrets and WorkflowTemplates."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import binascii

@@ -4,8 +4,6 @@ Each row is one Workflow to create. Rows are kept for a week so that repeated id
 store also records each calendar's last event, in the same transaction as the Workflows that the event triggered.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

@@ -4,8 +4,6 @@ The logic matches that of an Argo Events sensor, without the event bus. See pkg/
 pkg/sensors/triggers/params.go in argo-events.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 import time

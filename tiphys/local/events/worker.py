@@ -6,8 +6,6 @@ unreachable or reports a temporary error. If a trigger has no dead letter trigge
 indefinitely, unless the Workflow's name is already in use. An event that expires meanwhile becomes a dead letter.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import logging

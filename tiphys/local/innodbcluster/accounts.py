@@ -1,7 +1,5 @@
 """SQL for creating each server's local accounts and the accounts that are replicated through the group."""
 
-from __future__ import annotations
-
 import re
 import secrets
 import string

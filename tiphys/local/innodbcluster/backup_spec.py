@@ -1,7 +1,5 @@
 """Pure functions that parse and validate a MySQLBackup and an InnoDBCluster's ``initDB`` section."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

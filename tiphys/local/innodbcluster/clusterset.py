@@ -3,8 +3,6 @@
 The cluster is the ClusterSet's primary cluster and its only member. Replica clusters are not supported locally.
 """
 
-from __future__ import annotations
-
 import uuid
 
 from tiphys.local.innodbcluster import names

@@ -5,8 +5,6 @@ schema that provides those views and the ones that describe a ClusterSet. It is 
 every member.
 """
 
-from __future__ import annotations
-
 import zlib
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Names, labels and ports used by Oracle's operator, plus a few that are specific to the local operator."""
 
-from __future__ import annotations
-
 import ipaddress
 
 COMPONENT = "mysql-operator"

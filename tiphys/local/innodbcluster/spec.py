@@ -1,7 +1,5 @@
 """Parse and validate the spec of an InnoDBCluster."""
 
-from __future__ import annotations
-
 import json
 import re
 import uuid

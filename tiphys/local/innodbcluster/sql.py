@@ -1,7 +1,5 @@
 """MySQL sessions with short timeouts, so that one hung server cannot delay work on the others."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Entry point: ``python -m tiphys.local.kubelet --home HOME``."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Allocate pod IP addresses from one pool per node. A released address is reused as late as possible."""
 
-from __future__ import annotations
-
 import ipaddress
 import json
 

@@ -1,7 +1,5 @@
 """Run short commands inside a container for exec probes and preStop hooks."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

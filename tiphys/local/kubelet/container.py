@@ -1,7 +1,5 @@
 """The lifecycle of one container: starting, probing, restarting with back-off and stopping."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import shutil

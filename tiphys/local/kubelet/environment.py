@@ -3,8 +3,6 @@
 The functions are pure. The caller fetches the ConfigMaps and Secrets that `references` lists, and passes them in.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterable, Mapping

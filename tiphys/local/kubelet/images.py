@@ -1,7 +1,5 @@
 """Map container image names to local programs. The local platform does not pull images from a registry."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Download a step pod's input artifacts from S3 into its root directory before the first container starts."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

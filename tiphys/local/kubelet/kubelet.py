@@ -1,7 +1,5 @@
 """A single kubelet for all nodes, with one worker for each pod that is bound to a node."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import shutil

@@ -3,8 +3,6 @@
 The rules follow the "Pod Lifecycle" page of the Kubernetes documentation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

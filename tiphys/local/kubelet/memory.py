@@ -1,7 +1,5 @@
 """Kills a container that exceeds its memory limit. Without cgroups, the usage is sampled instead of being capped."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Simulates a lost node: its processes are frozen, and its objects change as Kubernetes' node controller does it."""
 
-from __future__ import annotations
-
 import copy
 import os
 import signal

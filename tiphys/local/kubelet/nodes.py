@@ -1,7 +1,5 @@
 """Register the platform's nodes and send periodic heartbeats for them."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

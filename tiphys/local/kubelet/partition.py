@@ -5,8 +5,6 @@ pods that the NetworkPolicies select, and removes the keys from all other pods. 
 pod's existing connections and new inbound connections stay blocked, but the pod can open new outbound connections.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import socket

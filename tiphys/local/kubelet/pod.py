@@ -1,7 +1,5 @@
 """The lifecycle of one pod: directories, IP address, init containers, regular containers and termination."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import shutil

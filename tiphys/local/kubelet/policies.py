@@ -4,8 +4,6 @@ Policies with rules would require filtering by address, which is not possible be
 127.0.0.1. Such policies are not enforced and get a warning Event. See `tcp_md5` for how pods are isolated.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """Startup, readiness and liveness probes for containers."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Find, kill and wait for the processes of a container through /proc."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

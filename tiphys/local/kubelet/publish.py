@@ -5,8 +5,6 @@ sets a condition in the meantime, the write conflicts and is retried with that c
 overwrites the kubelet's fields, the kubelet sees the change through its watch and restores them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

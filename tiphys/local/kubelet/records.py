@@ -1,7 +1,5 @@
 """The kubelet's persistent state of each pod and container, which lets a restarted kubelet resume where it stopped."""
 
-from __future__ import annotations
-
 import json
 import logging
 import time

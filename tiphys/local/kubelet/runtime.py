@@ -5,8 +5,6 @@ exit code to a file. A restarted kubelet finds the shim by PID and start time, w
 the exit code from the file, so no state is lost.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

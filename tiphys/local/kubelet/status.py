@@ -3,8 +3,6 @@
 Conditions owned by other components, such as readiness gates and the scheduler's, are preserved.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any

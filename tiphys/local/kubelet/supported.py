@@ -4,8 +4,6 @@ Fields that are meaningless for a local process are ignored without an error: CP
 imagePullPolicy, ports (except their names), terminationMessagePath, stdin and tty.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

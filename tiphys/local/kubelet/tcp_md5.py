@@ -10,8 +10,6 @@ Another process's sockets are accessed with `pidfd_getfd` (Linux 5.6), which req
 root has that permission, and so does the same user if `kernel.yama.ptrace_scope` allows it.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -4,8 +4,6 @@ Files from ConfigMaps and Secrets are rewritten whenever a container that mounts
 to a running container, whereas Kubernetes propagates them after about a minute.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path

@@ -4,8 +4,6 @@
 find their libraries relative to their own path. conda-forge has no MySQL Router.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import platform

@@ -6,8 +6,6 @@ empty package database. ``dpkg-deb`` then extracts the files. No package is conf
 The mirror comes from the system's apt sources, in the one-line format (``sources.list(5)``) or the deb822 format.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

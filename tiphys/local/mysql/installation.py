@@ -1,7 +1,5 @@
 """Describe a MySQL installation, either found on PATH or unpacked into a directory."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

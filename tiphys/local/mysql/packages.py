@@ -8,8 +8,6 @@ With ``TIPHYS_MYSQL=8.4``, the server and the clients are conda-forge's 8.4 buil
 still needed for its Router.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import logging

@@ -8,8 +8,6 @@ installed, the image is treated as missing from the registry. If the installatio
 Router is used, and an Event records that too.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

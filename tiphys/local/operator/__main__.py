@@ -1,7 +1,5 @@
 """Entry point of the local operator: ``python -m tiphys.local.operator --home HOME``."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -8,8 +8,6 @@ Oracle's operator diagnoses the cluster when a server pod is deleted (``on_pod_d
   reboot the group without the deleted pod's server, so it may wait forever. This was observed with 9.3.0-2.2.4.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from tiphys.local.operator.diagnose import Diagnosis

@@ -1,7 +1,5 @@
 """Create a Job for each MySQLBackup, and mark the backup as failed if its pods exit without reporting a result."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from typing import Any

@@ -6,8 +6,6 @@ MySQL Shell does not reboot a group from such a server or let the server join, e
 not joined 80 s after the channel was removed, but was ONLINE 17 s after its pod was annotated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

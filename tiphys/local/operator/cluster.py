@@ -1,7 +1,5 @@
 """The controller for one InnoDBCluster, which reconciles it every second and on every watch event."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

@@ -1,7 +1,5 @@
 """State shared by the operator's controllers, both across clusters and within one cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

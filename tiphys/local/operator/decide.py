@@ -1,7 +1,5 @@
 """A pure function that decides the next actions for a cluster from the state of its servers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

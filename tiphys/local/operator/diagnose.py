@@ -4,8 +4,6 @@ The rules follow Oracle's operator (mysqloperator/controller/diagnose.py, 9.1). 
 quorum, which are outside the group and which did not respond.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Create a cluster's Kubernetes objects and apply changes to the few mutable fields of its spec."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Blocking SQL operations that bootstrap, join or leave a group and update its metadata. Run them in threads."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Sequence

@@ -6,8 +6,6 @@ that time, pod labels and annotations are not updated, so the new primary does n
 9.1.0-2.2.2).
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 

@@ -1,7 +1,5 @@
 """Bootstrap a cluster's group if none is running, and repair a group that cannot recover on its own."""
 
-from __future__ import annotations
-
 import json
 import logging
 import time

@@ -1,7 +1,5 @@
 """Run the local operator as a pod on a real cluster: ``python -m tiphys.local.operator.in_cluster``."""
 
-from __future__ import annotations
-
 import sys
 
 from tiphys.local.api.client import Kube

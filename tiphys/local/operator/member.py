@@ -1,7 +1,5 @@
 """The state of a server pod and its MySQL server. The operator bases all of its decisions on this state."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field

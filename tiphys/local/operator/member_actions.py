@@ -1,7 +1,5 @@
 """Carry out the actions from `decide`, which add and remove group members and release deleted pods."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Keep a cluster's metadata up to date, and restart Routers that can no longer reach it."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Mapping, Sequence, Set
 from contextlib import suppress

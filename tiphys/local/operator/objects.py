@@ -1,7 +1,5 @@
 """A cluster's supporting objects: Secrets, ConfigMap, Services, PodDisruptionBudget and ServiceAccount."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterable, Mapping
 from typing import Any

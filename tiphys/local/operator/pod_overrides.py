@@ -4,8 +4,6 @@ If ``TIPHYS_MYSQL_IMAGE`` is set to an image name without a tag, the operator us
 the MySQL version. Each container's command is its role, and the pods meet the restricted Pod Security Standard.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Query the state of each server in its own thread, with short timeouts and persistent connections."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Publish a cluster's state through labels, annotations, readiness gates, finalizers and status."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from contextlib import suppress

@@ -6,8 +6,6 @@ partition has additional transactions, the group loses them and the server canno
 when a server restarts or a pod is deleted, unless any server's state is unknown (NO_QUORUM_UNCERTAIN).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.core.polling import poll

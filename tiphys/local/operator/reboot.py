@@ -8,8 +8,6 @@ while the first is still bootstrapping.
 Like Oracle's operator, it reboots a group only if every pod responds, however long that takes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -10,8 +10,6 @@ pods, and Routers send no clients to the unregistered primary. This was observed
 9.7.4, after a rolling restart and after a manual switchover.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -11,8 +11,6 @@ Oracle's operator also rejoins members one at a time, which makes the problem ra
 recover a group in this state.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

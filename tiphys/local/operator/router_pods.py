@@ -4,8 +4,6 @@ The controller does not depend on the InnoDBCluster, because Router pods can out
 reason, it releases a server pod whose cluster is gone (`on_pod_delete` in operator 9.3.0-2.2.4).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from tiphys.local.api.client import Kube

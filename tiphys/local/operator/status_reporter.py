@@ -1,7 +1,5 @@
 """Publish a cluster's state through the API, with the same delays and omissions as Oracle's operator."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Mapping, Sequence

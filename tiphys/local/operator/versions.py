@@ -6,8 +6,6 @@ left unchanged, so a custom update strategy is preserved. The operator does not 
 order. With RollingUpdate, the StatefulSet controller deletes the pod with the highest ordinal first.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The StatefulSet for the servers and the Deployment for the Routers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from steps.clients.kube.api import Object

@@ -1,7 +1,5 @@
 """Credentials for the local platform: the API server token, the kubeconfig and the webhook token."""
 
-from __future__ import annotations
-
 import base64
 import secrets
 from typing import Any

@@ -1,7 +1,5 @@
 """Check that the platform's listen addresses are free, and identify the processes that are using them."""
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

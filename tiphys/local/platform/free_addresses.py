@@ -1,7 +1,5 @@
 """Choose other ports or another loopback network for the platform if the defaults are in use."""
 
-from __future__ import annotations
-
 import socket
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The live progress display of ``tiphys up`` and ``tiphys down``."""
 
-from __future__ import annotations
-
 import sys
 import time
 from types import TracebackType

@@ -4,8 +4,6 @@ The applied configuration is stored in the same annotation that ``kubectl apply`
 version drops are removed, and kubectl can apply the same files to the same objects.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The components of the local platform, in startup order."""
 
-from __future__ import annotations
-
 import importlib.util
 import sys
 from collections.abc import Sequence

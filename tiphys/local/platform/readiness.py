@@ -5,8 +5,6 @@ nodes are Ready, and the gateway when it accepts connections. The other componen
 ready as soon as they are connected to the API server.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

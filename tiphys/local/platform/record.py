@@ -3,8 +3,6 @@
 The supervisor holds the lock while it runs, so a state file left by a dead supervisor is recognized as stale.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -4,8 +4,6 @@ The components that start other processes (gateway, engine, operator, controller
 is restarted. The pods stop next. The API server and S3 stop last, because pods write to them while shutting down.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path

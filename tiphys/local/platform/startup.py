@@ -1,7 +1,5 @@
 """The steps of ``tiphys up``: run checks, start the supervisor, create API objects and wait for readiness."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """The output of ``tiphys status``: components, MySQL, S3, nodes, clusters and running workflows."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -4,8 +4,6 @@ Run it as ``python -m tiphys.local.platform.supervisor --home HOME``. A componen
 the first time, and with an increasing delay after that. SIGTERM triggers an orderly shutdown (see `shutdown`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -3,8 +3,6 @@
 cronsim parses and evaluates the schedules. It follows Debian's cron, so this module handles the differences.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """File locks and atomic writes for files that several processes share."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

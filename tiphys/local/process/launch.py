@@ -4,8 +4,6 @@ The kubelet saves them for every container in the pod's directory, readable only
 probes and hooks, by the API server's ``pods/exec`` endpoint, and by the kubelet after a restart.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Configurable delays that let the local operator run at the speed of Oracle's operator or faster."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -1,7 +1,5 @@
 """The system calls for process descriptors. Some builds of Python, such as conda-forge's, lack their wrappers."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 

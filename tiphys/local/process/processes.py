@@ -1,7 +1,5 @@
 """Find, identify and stop processes through /proc. Those of a platform are marked by an environment variable."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """Progress reporting for long operations, as a bar on a terminal or as occasional log lines otherwise."""
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ Each component runs in the foreground as ``python -m tiphys.local.<part> --home 
 to stderr and stops cleanly on SIGTERM or SIGINT.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import ctypes

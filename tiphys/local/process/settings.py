@@ -5,8 +5,6 @@ A platform is defined by a directory (``TIPHYS_HOME``) and a network number. All
 network numbers do not interfere with each other.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """TCP connection forwarding with support for backpressure, half-close and resets."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

@@ -1,7 +1,5 @@
 """Maintain one listener per Service address as Services and Endpoints change."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import Any

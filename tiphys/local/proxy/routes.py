@@ -1,7 +1,5 @@
 """Compute the routes from Service addresses to pod addresses."""
 
-from __future__ import annotations
-
 from steps.clients.kube.api import Object
 
 Address = tuple[str, int]

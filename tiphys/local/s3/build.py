@@ -5,8 +5,6 @@ until the build succeeds, so an interrupted build can resume. Go verifies the mo
 build immediately, run ``python -m tiphys.local.s3.build``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import importlib.util

@@ -1,7 +1,5 @@
 """Credentials for the platform's S3 server, generated once and stored with owner-only permissions."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ moto normally keeps objects in memory. This server writes each object to ``FOLDE
 upload. versitygw's posix backend uses the same layout, so each server can read the other's data.
 """
 
-from __future__ import annotations
-
 import logging
 import mimetypes
 import os

@@ -1,7 +1,5 @@
 """Find an available S3 server program and build the command that runs it."""
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import re

@@ -1,7 +1,5 @@
 """Publish the S3 server to workflows as a credentials Secret and as Argo's default artifact repository."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import yaml

@@ -1,7 +1,5 @@
 """The S3 component, which selects and starts a server, checks that it responds and publishes its address."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

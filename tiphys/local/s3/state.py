@@ -1,7 +1,5 @@
 """The S3 server's state file, which ``tiphys status`` and the workflow engine read."""
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import asdict, dataclass

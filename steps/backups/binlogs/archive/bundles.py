@@ -5,8 +5,6 @@ or incomplete. Manifests and files are copied byte for byte, so writing a bundle
 verify the copies in the same way as the originals.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

@@ -4,8 +4,6 @@ GTIDs order transactions. Their times are hints, because clocks jump and differ 
 running maximum, so it is only an upper bound: one false time stays in it until the real time has caught up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Data classes for the JSON documents in the binlog archive."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field

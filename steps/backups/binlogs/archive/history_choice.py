@@ -1,7 +1,5 @@
 """Selects the binlog history that contains a recovery target, among the histories stored under a cluster name."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 

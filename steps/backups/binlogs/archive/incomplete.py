@@ -4,8 +4,6 @@ This is for restores and searches only. The archiver and pruning use `Archive`, 
 an error, because they would otherwise reuse piece numbers or delete objects that are still needed.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from steps.backups.binlogs.archive.bundles import BUNDLE_PIECES, BUNDLED_BYTES, Fetched, read_bundle

@@ -1,7 +1,5 @@
 """Keeps apart the binlog histories of installations that use the same namespace and cluster name."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

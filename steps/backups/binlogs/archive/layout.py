@@ -11,8 +11,6 @@
 Manifests are never overwritten, so if two archivers run, only one of them can write each piece number.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 from bisect import bisect_left

@@ -1,7 +1,5 @@
 """Streams the file of a binlog piece to and from S3. The file is a binary log that contains only whole transactions."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

@@ -1,7 +1,5 @@
 """Reads an archive's binlog pieces in order, prefetching upcoming pieces in the background."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, suppress

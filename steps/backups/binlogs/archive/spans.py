@@ -1,7 +1,5 @@
 """Determines which backups a binlog history can be replayed on, and the recoverable period of each."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

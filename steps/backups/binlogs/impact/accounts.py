@@ -1,7 +1,5 @@
 """Tracks statements that change accounts and privileges."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from steps.backups.binlogs.impact.catalog import OWN_SCHEMAS, Catalog, Step

@@ -1,7 +1,5 @@
 """Reads the transactions of a recovery plan before the replay, and builds the replay script."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Collection, Mapping
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Fills the catalog with the objects of the backup that a replay starts from."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from steps.backups.binlogs.impact.catalog import Catalog, Table

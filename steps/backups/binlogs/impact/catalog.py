@@ -1,7 +1,5 @@
 """The schemas and tables of the source and of the restored copy at one point in the replay."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Checks the analysis against the real server, and reports conflicts that the user must resolve."""
 
-from __future__ import annotations
-
 from steps.backups.binlogs.impact.analysis import Copy
 from steps.backups.binlogs.impact.script import Script
 from steps.clients.mysql.connection import Connection, query

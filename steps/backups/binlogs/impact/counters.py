@@ -1,7 +1,5 @@
 """Finds the highest AUTO_INCREMENT values in the archive, to restore the counters of dropped or truncated tables."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from steps.backups.binlogs.impact.baseline import load_baseline

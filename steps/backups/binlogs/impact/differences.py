@@ -1,7 +1,5 @@
 """Tracks the rows that differ between the source and the restored copy because changes were omitted."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 

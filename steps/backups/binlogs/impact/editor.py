@@ -1,7 +1,5 @@
 """Applies the edits that the replay analysis planned to the events of a transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import groupby
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Finds the archived changes to table definitions that a recovery does not replay."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import closing
 

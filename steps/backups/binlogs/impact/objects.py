@@ -1,7 +1,5 @@
 """Tracks statements that change schemas, stored programs, triggers and tablespaces."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from steps.backups.binlogs.impact.catalog import OWN_SCHEMAS, Catalog, Step

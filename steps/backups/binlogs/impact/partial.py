@@ -1,7 +1,5 @@
 """Supports recovering selected tables: limits the restore to them, and finds other tables that the replay needs."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection
 from dataclasses import replace

@@ -4,8 +4,6 @@ MySQL 9.7 does not cascade if REPLACE keeps a parent row's referenced key. The s
 insert, and an applier does cascade from that delete, unless the event turns off foreign key checks.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Finds row events for rows that differ in the restored copy because of a skipped transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The result of the analysis: the edits to the archived events, and the objects that will differ from the source."""
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left, bisect_right
 from collections import Counter

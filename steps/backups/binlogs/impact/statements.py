@@ -1,7 +1,5 @@
 """Dispatches each archived statement to the analyzer for its kind."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from steps.backups.binlogs.impact import table_changes, table_names

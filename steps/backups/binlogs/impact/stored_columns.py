@@ -4,8 +4,6 @@ The applier computes such a column again, and the binary log does not always rec
 wrote the row. The values in the archive are therefore compared with those in the copy's own binary log.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import islice
 

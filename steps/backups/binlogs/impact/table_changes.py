@@ -1,7 +1,5 @@
 """Tracks statements that change an existing table: ALTER TABLE, CREATE INDEX, DROP INDEX and TRUNCATE."""
 
-from __future__ import annotations
-
 from steps.backups.binlogs.impact.catalog import Catalog, Step, Table
 from steps.backups.binlogs.impact.differences import RowDifferences
 from steps.backups.binlogs.impact.script import OMIT, Rewrite

@@ -1,7 +1,5 @@
 """Tracks statements that create, rename and drop tables and views."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from steps.backups.binlogs.impact.catalog import Catalog, Step, Table

@@ -4,8 +4,6 @@ MySQL's applier refuses to prepare an XA transaction without changes (error 3898
 skipped, its second part must be replaced too, because the server does not know the XID.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from steps.backups.binlogs.impact.catalog import Hints

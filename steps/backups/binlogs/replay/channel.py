@@ -1,7 +1,5 @@
 """Replays the archive on a primary through a temporary replication channel."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress

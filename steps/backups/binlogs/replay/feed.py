@@ -1,7 +1,5 @@
 """Presents the transactions of a recovery plan as the binary log of a replication source."""
 
-from __future__ import annotations
-
 import struct
 import threading
 import time

@@ -1,7 +1,5 @@
 """A minimal MySQL replication source. It supports TLS, authentication, a few system variables and the binlog dump."""
 
-from __future__ import annotations
-
 import errno
 import secrets
 import socket

@@ -1,7 +1,5 @@
 """Parses statements about accounts and privileges."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Parses the parts of a column definition that determine how a value is stored in a row event."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 

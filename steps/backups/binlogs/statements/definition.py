@@ -1,7 +1,5 @@
 """Tracks the columns and keys of a table through CREATE TABLE and ALTER TABLE."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

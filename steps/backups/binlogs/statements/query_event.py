@@ -1,7 +1,5 @@
 """Reads and writes query events, as defined in `libs/mysql/binlog/event/statement_events.h` of the MySQL source."""
 
-from __future__ import annotations
-
 import codecs
 import struct
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds the kind of a statement, and the objects that it changes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from steps.clients.mysql.connection import quoted

@@ -1,7 +1,5 @@
 """Runs a comparison as a series of batches, each with the members that can be compared at that time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from steps.backups.comparison.members.findings import State

@@ -1,7 +1,5 @@
 """The state of a comparison, which is also its checkpoint, and the wording of its result."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Hashable, Mapping
 from dataclasses import asdict, dataclass, field

@@ -1,7 +1,5 @@
 """Compares tables in name order and key order, as far as one set of read views may last."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -9,8 +9,6 @@ Each member also holds the instance lock, so its table definitions are those of 
 first, which keeps DDL from reaching the appliers.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor

@@ -3,8 +3,6 @@
 The donor's password is not sufficient, because the operator's sidecar prints it in its log (initdb.py, 9.1.0-2.2.2).
 """
 
-from __future__ import annotations
-
 import os
 from ipaddress import ip_network
 

@@ -4,8 +4,6 @@ A replay of the binlog archive needs both, but a physical backup records neither
 the new cluster, because the replay changes the GTID set and the definitions, and a retry needs the original ones.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterator

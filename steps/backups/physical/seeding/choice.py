@@ -1,7 +1,5 @@
 """Decides whether `restore create=true` uses a physical backup, and builds the cluster for it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 
 from steps.backups.catalog.listing import parse_backup, read_catalog, read_head

@@ -8,8 +8,6 @@ A clone replaces the operator's account, and the operator stops working on a clu
 (``diagnose_instance``). The end of the first server's clone is therefore held back until all others accept it again.
 """
 
-from __future__ import annotations
-
 import threading
 from dataclasses import replace
 

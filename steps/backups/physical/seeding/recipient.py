@@ -1,7 +1,5 @@
 """SQL for the servers of a new cluster, before and after they clone a physical backup."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace

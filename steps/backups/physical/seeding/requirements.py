@@ -1,7 +1,5 @@
 """Decides whether a new cluster can receive a physical backup, and which settings it needs."""
 
-from __future__ import annotations
-
 import platform
 from collections.abc import Collection, Mapping
 from typing import Any

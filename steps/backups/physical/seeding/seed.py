@@ -6,8 +6,6 @@ The sidecar reads `spec.initDB` each time it starts, so a retry can give it a ne
 cluster.
 """
 
-from __future__ import annotations
-
 import base64
 import errno
 import os

@@ -1,7 +1,5 @@
 """Wrappers of a physical backup that control when its data is sent, and that share one reading among recipients."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator

@@ -5,8 +5,6 @@ The layouts are those of MySQL 8.0.2 and later. See `libs/mysql/binlog/event` in
 can be as large as 1 GB.
 """
 
-from __future__ import annotations
-
 import struct
 import uuid
 from collections.abc import Callable, Iterable, Iterator

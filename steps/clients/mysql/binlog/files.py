@@ -1,7 +1,5 @@
 """Finds the binary log file of a server that contains a GTID or a time, by reading only the start of a few files."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable
 

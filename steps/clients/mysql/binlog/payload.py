@@ -1,7 +1,5 @@
 """Expands compressed transactions (binlog_transaction_compression) into their events."""
 
-from __future__ import annotations
-
 import io
 from collections import deque
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Encodes and decodes COM_BINLOG_DUMP_GTID, the request for all transactions that are not in a GTID set."""
 
-from __future__ import annotations
-
 import io
 import struct
 import uuid

@@ -4,8 +4,6 @@ Only the last GTIDs of a given set are requested, so only a few MB are transferr
 one binary log file, because the files have no index.
 """
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Decodes row events into the raw bytes of each value, and re-encodes them for a different column list."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 For the layouts, see `rows_event.h` and `calc_field_size()` in `libs/mysql/binlog/event` of the MySQL source.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import lru_cache
 from itertools import islice

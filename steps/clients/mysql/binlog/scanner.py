@@ -4,8 +4,6 @@ A transaction is ordinary if it has only row changes, has an untagged GTID, and 
 ordinary transactions become one `Batch`. `BinlogReader` reads all others, and reports all damage.
 """
 
-from __future__ import annotations
-
 import io
 import sys
 import uuid

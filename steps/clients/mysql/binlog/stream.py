@@ -1,7 +1,5 @@
 """Streams a member's binary log over the replication protocol, skipping the transactions in a given GTID set."""
 
-from __future__ import annotations
-
 import io
 import select
 import socket

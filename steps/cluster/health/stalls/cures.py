@@ -1,7 +1,5 @@
 """The advice that ends a stall, with the least harmful cure first."""
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter, defaultdict
 from collections.abc import Sequence

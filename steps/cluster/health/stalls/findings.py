@@ -1,7 +1,5 @@
 """Turns the activity of a cluster's members into findings. All functions are pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding

@@ -4,8 +4,6 @@ The last part is a fingerprint of the work. A session's ID is not enough, becaus
 restarted server reuses its IDs.
 """
 
-from __future__ import annotations
-
 import hashlib
 from enum import StrEnum
 

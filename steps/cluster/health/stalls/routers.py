@@ -1,7 +1,5 @@
 """Finds the Routers that refuse clients although the servers would accept them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Formats the sessions of a cluster as text of 80 columns, for the terminal and the incident report."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 

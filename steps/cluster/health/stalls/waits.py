@@ -1,7 +1,5 @@
 """Groups the lock waits of a cluster by the sessions that cause them, and decides which are stalls."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass

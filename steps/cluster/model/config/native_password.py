@@ -1,7 +1,5 @@
 """The option `mysql_native_password` of MySQL 8.4. It is not a system variable, so its value comes from its plugin."""
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import Connection, query
 
 NATIVE_PASSWORD = "mysql_native_password"

@@ -1,7 +1,5 @@
 """The parser for server settings that users type, shared by deploy-cluster and set-config."""
 
-from __future__ import annotations
-
 import re
 
 from steps.clients.mysql import option_file

@@ -4,8 +4,6 @@ The operator generates the ConfigMap from ``spec.mycnf`` only once, when it crea
 ConfigMap at startup. To change a setting, both places must therefore be updated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The replication channels that the operator creates through MySQL Shell."""
 
-from __future__ import annotations
-
 SHELL_CHANNELS = ("mysqlsh.test", "__mysql_innodb_cluster_creating_cluster__")
 """Temporary replication channels that MySQL Shell uses while it creates a group.
 

@@ -1,7 +1,5 @@
 """The places where the operator keeps the size of the servers' data volumes: the spec, the template and the claims."""
 
-from __future__ import annotations
-
 import re
 
 from steps.clients.kube.api import Object

@@ -1,7 +1,5 @@
 """The parts of the operator's objects, log and metadata that reports show."""
 
-from __future__ import annotations
-
 import re
 
 from steps.clients.kube.api import Object

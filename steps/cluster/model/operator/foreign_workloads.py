@@ -4,8 +4,6 @@ When the InnoDBCluster is deleted, the operator scales the StatefulSet to 0 and 
 their owners (9.3.0-2.2.4, `on_innodbcluster_delete`).
 """
 
-from __future__ import annotations
-
 from steps.clients.kube.metadata import Meta
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
 from steps.cluster.model.operator.names import router_deployment, servers_service

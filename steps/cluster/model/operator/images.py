@@ -1,7 +1,5 @@
 """Reads the image tags of a cluster's pods, and pauses or resumes the StatefulSet's rolling updates."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

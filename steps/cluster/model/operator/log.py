@@ -1,7 +1,5 @@
 """Selects one cluster's lines from the operator's log, which covers the clusters of all namespaces."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """The names that Oracle's operator and MySQL Shell give to a cluster's objects."""
 
-from __future__ import annotations
-
 import re
 
 METADATA = "mysql_innodb_cluster_metadata"

@@ -1,7 +1,5 @@
 """Queries for the servers and Routers that are registered in the cluster metadata."""
 
-from __future__ import annotations
-
 from steps.cluster.model.operator.names import METADATA
 
 INSTANCES_SQL = f"SELECT mysql_server_uuid, instance_name, address FROM {METADATA}.instances"

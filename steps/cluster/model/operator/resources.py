@@ -4,8 +4,6 @@ The operator merges `spec.podSpec` into the StatefulSet when it generates one, b
 field (operator 9.3.0-2.2.4, operator_cluster.py). Both objects must therefore be updated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The container that runs mysqld in a server pod, and how it last exited."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from steps.clients.kube.api import Object

@@ -1,7 +1,5 @@
 """Detection of the operator's version. The operator rejects any MySQL version newer than its own."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@
 run (FormulateResubmitWorkflow in workflow/util/util.go). The run then continues after any answer, or without one.
 """
 
-from __future__ import annotations
-
 import os
 
 from steps.core.errors import Refused

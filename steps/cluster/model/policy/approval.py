@@ -1,7 +1,5 @@
 """Decides whether a run waits for an approval, and binds the run to the plan that was approved."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from enum import Enum, auto

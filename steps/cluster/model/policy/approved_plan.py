@@ -4,8 +4,6 @@ A plan's scope is a set of phrases that name its actions, objects and kinds of l
 each phrase, because a phrase may contain users' text, in which Argo would expand `{{...}}`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Collection

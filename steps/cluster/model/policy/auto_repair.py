@@ -1,7 +1,5 @@
 """The annotations with which a cluster allows repairs that no person has started."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from steps.cluster.model.client import Kube

@@ -1,7 +1,5 @@
 """A cluster's own backup schedule, which replaces its nightly backup."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import suppress

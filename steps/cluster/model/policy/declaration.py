@@ -1,7 +1,5 @@
 """Parses one entry of the ConfigMap tiphys-clusters: the labels and annotations that are declared for a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from difflib import get_close_matches

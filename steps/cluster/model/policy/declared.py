@@ -4,8 +4,6 @@ Code that reads an opt-in label or a parameter annotation must get the cluster f
 reading, and must not be written back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 

@@ -3,8 +3,6 @@
 The keys and spellings are those of the ConfigMap tiphys-clusters. A mistaken key can only make Tiphys more careful.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

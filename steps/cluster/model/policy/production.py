@@ -4,8 +4,6 @@ The functions take a cluster's labels. Get them through :mod:`steps.cluster.mode
 the labels in the ConfigMap tiphys-clusters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from steps.cluster.model.policy.declaration import ENVIRONMENT, PROTECTED, standard_value

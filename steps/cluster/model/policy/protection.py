@@ -3,8 +3,6 @@
 :mod:`workflows.building.protection` sets the environment variables, and shows the approval form if a step asks for it.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import os
 from collections.abc import Mapping

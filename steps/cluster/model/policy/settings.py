@@ -1,7 +1,5 @@
 """The ConfigMap with the settings of an installation."""
 
-from __future__ import annotations
-
 from steps.clients.kube.api import Object
 from steps.clients.kube.config_maps import BinaryKeys, config_map_data
 

@@ -1,7 +1,5 @@
 """Pure functions that parse amounts of CPU and memory, and apply them to a container's requests and limits."""
 
-from __future__ import annotations
-
 import re
 from copy import deepcopy
 from decimal import Decimal

@@ -4,8 +4,6 @@ The layers are Tiphys's defaults, the default profile, the spec that `like` copi
 parameters. A later layer overrides an earlier one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace

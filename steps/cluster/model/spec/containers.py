@@ -4,8 +4,6 @@ The operator sets no resources. It merges `podSpec` into its pods by container n
 it does not know (operator 9.3.0-2.2.4, `merge_patch_object` in utils.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any

@@ -3,8 +3,6 @@
 Comments on the operator's behaviour refer to version 9.1.0-2.2.2.
 """
 
-from __future__ import annotations
-
 import copy
 import re
 from collections.abc import Mapping, Sequence

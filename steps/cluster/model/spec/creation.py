@@ -1,7 +1,5 @@
 """Plans a new cluster, with the obstacles that its namespace shows beforehand, and creates it."""
 
-from __future__ import annotations
-
 import base64
 import os
 import re

@@ -1,7 +1,5 @@
 """Detects whether Argo CD, Flux or Helm manages an InnoDBCluster, and describes the change to make in Git."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Pure functions that build the InnoDBCluster for deploy-cluster and compare an existing one with a request."""
 
-from __future__ import annotations
-
 import re
 import secrets
 import zlib

@@ -1,7 +1,5 @@
 """Merges partial InnoDBCluster specs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from copy import deepcopy
 from typing import Any

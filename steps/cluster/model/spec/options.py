@@ -1,7 +1,5 @@
 """The options with which deploy-cluster, restore and create-standby size a new cluster."""
 
-from __future__ import annotations
-
 from dataclasses import fields, replace
 
 import click

@@ -1,7 +1,5 @@
 """Profiles: partial InnoDBCluster specs that hold what is specific to a site."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import date

@@ -1,7 +1,5 @@
 """Fits a new InnoDBCluster to the namespace's ResourceQuotas and LimitRanges, and finds what they would reject."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Checks which objects a copied InnoDBCluster spec refers to and what access it would grant."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

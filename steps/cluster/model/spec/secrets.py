@@ -1,7 +1,5 @@
 """Removes inline values that may be secret from an InnoDBCluster's spec. References to Secrets are kept."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

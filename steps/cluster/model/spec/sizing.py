@@ -1,7 +1,5 @@
 """The rules that divide a server's memory and volume among MySQL's buffers. `bench/sizing.py` checks them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

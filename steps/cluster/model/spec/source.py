@@ -1,7 +1,5 @@
 """Captures a source cluster's spec, so that it can be stored in a backup and copied to a new cluster."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 The operator takes any existing object of such a name for its own (9.3.0-2.2.4, `on_innodbcluster_create`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from steps.clients.kube.metadata import Meta

@@ -9,8 +9,6 @@ would a restart, because the operator then tries to add a server that is already
 the operator removes the server from the metadata and adds it again, with the data that it has.
 """
 
-from __future__ import annotations
-
 import mysql.connector
 
 from steps.clients.kube.api import Object

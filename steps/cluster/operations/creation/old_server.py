@@ -1,7 +1,5 @@
 """Access to a server that has the data of an earlier cluster, through the passwordless `localroot` account."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -6,8 +6,6 @@ new password for each InnoDBCluster and sets it only on empty volumes, so server
 the other servers with a clone of pod 0, even if they have newer data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 

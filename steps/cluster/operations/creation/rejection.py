@@ -1,7 +1,5 @@
 """Builds the error message for an InnoDBCluster that the operator rejects."""
 
-from __future__ import annotations
-
 from steps.cluster.model.client import Kube
 from steps.cluster.model.operator.foreign_workloads import deletion_hazard
 from steps.cluster.model.resource import Cluster

@@ -4,8 +4,6 @@ To delete a cluster, the operator connects to pod 0, and retries forever if that
 the StatefulSet is gone (operator 9.3.0-2.2.4, `on_innodbcluster_delete`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace

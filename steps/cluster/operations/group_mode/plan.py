@@ -1,7 +1,5 @@
 """Pure functions that find obstacles to a change of group mode and explain their consequences."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum

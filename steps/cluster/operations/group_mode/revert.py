@@ -1,7 +1,5 @@
 """Restores single-primary mode after the run that changed the mode has ended."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from steps.cluster.locks import multi_primary

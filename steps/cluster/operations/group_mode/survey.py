@@ -1,7 +1,5 @@
 """Inspection of a group's settings, tables and running actions before its mode is changed."""
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.model.operator import names
 from steps.cluster.operations.group_mode.plan import GroupInventory, Server

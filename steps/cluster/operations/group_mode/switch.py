@@ -1,7 +1,5 @@
 """Switches a group between single-primary and multi-primary mode, and waits for the majority to confirm it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Finds errant transactions, which a server committed outside its group. All functions are pure."""
 
-from __future__ import annotations
-
 from steps.clients.mysql.gtid import GtidSet, with_uuids
 from steps.cluster.operations.repair.state import Survey
 

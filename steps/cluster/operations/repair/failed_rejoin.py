@@ -3,8 +3,6 @@
 The record no longer applies once the pod has been replaced, or the server has received further transactions.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 MySQL Shell's `fenceWrites()` uses that if another cluster may have taken over the writes.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from steps.clients.mysql.gtid import uuids_of

@@ -1,7 +1,5 @@
 """Finds and resets the variables that keep applications from using a member. Root is exempt from most of them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session

@@ -1,7 +1,5 @@
 """Turns a survey into the actions that repair a cluster, or into the reasons for refusing. All functions are pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum

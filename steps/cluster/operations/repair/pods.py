@@ -1,7 +1,5 @@
 """Decides from a pod and its node whether a server that does not respond is certainly stopped."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object

@@ -1,7 +1,5 @@
 """The state of a cluster as plain data, from which a repair is planned."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

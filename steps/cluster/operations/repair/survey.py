@@ -1,7 +1,5 @@
 """Reads the state of a cluster's pods, nodes and servers for a repair. Nothing is changed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection
 from dataclasses import replace

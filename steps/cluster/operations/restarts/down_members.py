@@ -1,7 +1,5 @@
 """The wait of a rollback for members that are down, and the error with which it stops if they do not return."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime

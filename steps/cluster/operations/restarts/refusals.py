@@ -1,7 +1,5 @@
 """The check that a runbook makes before it starts a rolling restart, and the advice after a refusal."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from steps.clients.mysql.connection import Credentials

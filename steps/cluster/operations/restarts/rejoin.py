@@ -1,7 +1,5 @@
 """The check that a restarted server has rejoined its group and caught up."""
 
-from __future__ import annotations
-
 from steps.clients.kube.pods import name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.held_gtids import wait_for_gtids

@@ -4,8 +4,6 @@ The cluster's state is read again before each restart, so the order adapts to a 
 resume.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Collection, Mapping

@@ -1,7 +1,5 @@
 """Pure functions that determine the order of a rolling restart and check whether a server can be stopped safely."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Finds and replaces the server pods that were created from an earlier revision of the StatefulSet's pod template."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.kube.api import Object

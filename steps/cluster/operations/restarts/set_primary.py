@@ -1,7 +1,5 @@
 """Switches the primary of a cluster and verifies the result."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.mysql.connection import Connection, Credentials, query

@@ -4,8 +4,6 @@ A member is unsound if it differs, or if it responds but its comparison fails. O
 logs is not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Runs a group action, which is MySQL's term for a switch of the primary or of the mode."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import wait
 from contextlib import ExitStack, contextmanager, suppress

@@ -1,7 +1,5 @@
 """The proof that a member could take writes at once. A new primary holds all writes until it has caught up."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from steps.clients.mysql.connection import Credentials

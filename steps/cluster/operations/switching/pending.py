@@ -1,7 +1,5 @@
 """Waits for a group action whose caller is gone. It still changes the primary, so the cluster must stay locked."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Waits for a moment at which no session would delay a switch, without blocking any client."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 

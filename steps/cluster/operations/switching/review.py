@@ -1,7 +1,5 @@
 """A plan's warnings and refusals for the sessions in the way of its switch. An approval does not depend on them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Waits for the Routers to follow a switch."""
 
-from __future__ import annotations
-
 from steps.clients.kube.pods import address_of, is_ready, name_of
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials
 from steps.cluster.model.client import Kube

@@ -1,7 +1,5 @@
 """The parameters of a switch, and which sessions they allow it to end."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Protocol

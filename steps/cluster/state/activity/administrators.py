@@ -4,8 +4,6 @@ MySQL Shell briefly turns `super_read_only` off on a member that it has removed.
 administrator, whose writes then become errant transactions.
 """
 
-from __future__ import annotations
-
 from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
 from steps.cluster.state.activity.model import NAMED_SESSIONS, printable

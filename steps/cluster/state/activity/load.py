@@ -1,7 +1,5 @@
 """The totals and settings of a member that are needed to judge its sessions."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple

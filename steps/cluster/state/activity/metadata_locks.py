@@ -1,7 +1,5 @@
 """Interprets the rows of performance_schema.metadata_locks, which do not say who waits for whom."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """The activity of one member at one point in time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum

@@ -4,8 +4,6 @@ Each table is scanned once, and the rows are joined here. performance_schema.dat
 a row for each row lock.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ performance_schema.data_lock_waits pairs each waiting session with all that are 
 the square of that queue. MySQL 8.4.2 blocks all row locking while it fills the table.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 

@@ -7,8 +7,6 @@ cluster_controller.py of operator 9.3).
 The texts are sent to chat, so they consist of fixed text and object names, and never quote a log or an Event.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Reads the state of the group, the Router ports, replication queues, tables and GTID sets."""
 
-from __future__ import annotations
-
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import abandoning_finalizers, address_of, is_ready, name_of, release_command
 from steps.clients.mysql.connection import (

@@ -1,7 +1,5 @@
 """Reads a cluster's PodDisruptionBudgets, nodes, locks and stored configuration from Kubernetes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """Reads the state of all servers concurrently."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """Reads the claims and the disk usage of a cluster's servers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.kube.api import Object

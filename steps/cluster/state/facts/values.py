@@ -1,7 +1,5 @@
 """Data about a cluster's group, Routers and tables that the checks evaluate."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@ Every cluster has its own set of these accounts. They must not reach a copy, whi
 the source's operator and Routers.
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 import shlex

@@ -10,8 +10,6 @@ Source: `join_instance` in mysqloperator/controller/innodbcluster/cluster_contro
 rolling restarts observed with that version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """The pods that the operator creates for a cluster's members and read replicas."""
 
-from __future__ import annotations
-
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.topology import server_addresses

@@ -1,7 +1,5 @@
 """Progress of a point-in-time recovery, stored in the target cluster so that another run can resume it."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass, field
 from typing import Any

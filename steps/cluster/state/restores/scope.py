@@ -1,7 +1,5 @@
 """The scope of a restore: the whole schemas and individual tables that it creates."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Collection, Iterable

@@ -1,7 +1,5 @@
 """Reads the restores that a cluster has recorded. Health checks and backups look for unfinished ones."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ Evictions run in parallel, starting with the slowest pods. An eviction that a Po
 retried until a deadline. Only one pod per budget is tried at a time, because the others would be blocked too.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor

@@ -4,8 +4,6 @@
 cordons the node also annotates it with the drill's name, so that the undo step can find the node.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 import threading

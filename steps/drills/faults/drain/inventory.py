@@ -3,8 +3,6 @@
 This module only reads. The safety checks, the dry run and the drill all use the inventory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 

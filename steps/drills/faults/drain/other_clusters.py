@@ -4,8 +4,6 @@ A PodDisruptionBudget is not enough. The pod of a member that is partitioned, or
 Ready. The budget would therefore allow the eviction of a second member, and that cluster would lose quorum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Error messages for missing node permissions, which are an optional part of the installation."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from steps.clients.kube.cordon import ANNOTATION

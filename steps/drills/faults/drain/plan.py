@@ -1,7 +1,5 @@
 """Describes a drain, both as a sentence for the report and as a detailed plan for the dry run."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterator, Sequence
 

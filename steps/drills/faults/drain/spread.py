@@ -5,8 +5,6 @@ node would be refused because the group would lose quorum. This module therefore
 node. If that is disabled or unsafe, the report explains what to do.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any

@@ -3,8 +3,6 @@
 All state is in the MySQLBackup object, so a restarted step finds the object of its run and resumes from there.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress

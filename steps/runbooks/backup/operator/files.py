@@ -1,7 +1,5 @@
 """Measures and cleans up the files of a dump that the operator writes."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from steps.backups.catalog.origin import OPERATOR_REQUESTS

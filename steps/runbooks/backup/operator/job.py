@@ -6,8 +6,6 @@ The Job has the same name as its MySQLBackup and no `backoffLimit`, so Kubernete
 after 10 s (`backup_objects.py` in operator 9.1.0-2.2.2; `job_controller.go` in Kubernetes).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager, suppress

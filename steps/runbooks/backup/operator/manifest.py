@@ -1,7 +1,5 @@
 """Verifies an operator dump by reading every object, then writes the ``tiphys.json`` that makes it a backup."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Mapping

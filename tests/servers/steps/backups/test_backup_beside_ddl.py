@@ -1,7 +1,5 @@
 """A backup of a real group stays consistent beside DDL, and blocks neither a member nor a change of the primary."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Tests of the backup catalog in S3: finished, unfinished, unreadable and verified backups, and `latest`."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests of dumping a real server to S3, compared with MySQL Shell's dump of the same data."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import io

@@ -3,8 +3,6 @@
 Each operation must either succeed, or fail with a clear error and leave nothing that looks complete.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tests that count the queries, connections and S3 requests per additional table. No durations are measured."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

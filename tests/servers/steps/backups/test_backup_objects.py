@@ -1,7 +1,5 @@
 """Schemas, views, stored programs and accounts are unchanged after a backup and a restore."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

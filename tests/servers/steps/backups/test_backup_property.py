@@ -3,8 +3,6 @@
 ``TIPHYS_EXAMPLES=2000 pytest tests/servers/steps/backups/test_backup_property.py`` runs more examples than CI does.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterator
 from typing import Any

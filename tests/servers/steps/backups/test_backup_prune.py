@@ -1,7 +1,5 @@
 """Tests of backup pruning on a real S3 server: retention, leftovers from interrupted runs, and read leases."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ Each run uses a new seed, which is printed on failure. Set ``TIPHYS_SEED`` to re
 more rounds.
 """
 
-from __future__ import annotations
-
 import os
 import random
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Tests of reading a real server for a backup: key types, memory limits, and failures during the dump."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

@@ -1,7 +1,5 @@
 """Tests of backup schedules: cluster selection, one run per time, reported problems, permissions and locks."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from datetime import UTC, datetime, timedelta, timezone

@@ -1,7 +1,5 @@
 """A snapshot shared by several connections is consistent under write load and does not block clients."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

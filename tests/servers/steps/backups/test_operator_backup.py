@@ -1,7 +1,5 @@
 """Tests of backups by the local operator: MySQLBackup objects, `backup -p method=operator`, and initDB."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

@@ -1,7 +1,5 @@
 """Tests of failed backups with method=operator, using an API server, a real S3 server and a scripted operator."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

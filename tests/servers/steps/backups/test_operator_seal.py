@@ -1,7 +1,5 @@
 """Tests of verifying a dump that MySQL Shell wrote and adding a manifest. A damaged dump gets no manifest."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import tracemalloc

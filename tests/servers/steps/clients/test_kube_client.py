@@ -1,7 +1,5 @@
 """Tests of the steps' Kubernetes client against a real API server: objects, patches, errors and exit codes."""
 
-from __future__ import annotations
-
 import base64
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that another process can undo a cordon, at whatever point the process that created it was killed."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from itertools import count

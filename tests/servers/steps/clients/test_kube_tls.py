@@ -1,7 +1,5 @@
 """Tests that the Kubernetes client accepts the same API server certificates as kubectl, and no others."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import threading

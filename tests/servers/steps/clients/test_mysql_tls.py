@@ -1,7 +1,5 @@
 """Tests of a cluster with a CA, against a real server that presents different certificates."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests of `put_new` on a real S3 server whose clients behave as if it ignored or rejected If-None-Match."""
 
-from __future__ import annotations
-
 import random
 import threading
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Tests of the check that the operator's uploads are encrypted as the S3 settings ask. versitygw has no encryption."""
 
-from __future__ import annotations
-
 import pytest
 
 from steps.clients.s3.bucket import Bucket

@@ -1,7 +1,5 @@
 """Tests of each S3 request type with each fault. Transient faults are retried, and others give a clear error."""
 
-from __future__ import annotations
-
 import hashlib
 import http.client
 import json

@@ -1,7 +1,5 @@
 """Tests of how S3 settings affect requests: checksums, encryption, workload identities and a custom CA."""
 
-from __future__ import annotations
-
 import base64
 import json
 import zlib

@@ -1,7 +1,5 @@
 """Tests the reading of a member's activity against the sessions of a real server."""
 
-from __future__ import annotations
-
 import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, WORKFLOW_ATTRIBUTE, query, session

@@ -1,7 +1,5 @@
 """Tests of `hold_lock`, and of how a drill acquires its lock, against a real API server."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 from unittest.mock import ANY, Mock

@@ -1,7 +1,5 @@
 """Tests of connections, write checks, sample data and health queries on a real single-member group."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterator
 from typing import Any

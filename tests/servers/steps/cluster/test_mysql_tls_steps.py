@@ -1,7 +1,5 @@
 """Tests of the verification of certificates in the steps that use another account or check several clusters."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests of detecting volume claims that an earlier cluster of the same name left behind."""
 
-from __future__ import annotations
-
 from steps.cluster.model.client import Kube
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.operations.creation.old_volumes import describe_old_data, leftover_claims, unused_claims

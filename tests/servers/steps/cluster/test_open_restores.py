@@ -1,7 +1,5 @@
 """Tests of detecting unfinished restores and recoveries on a real server."""
 
-from __future__ import annotations
-
 from steps.backups.loading import state as restore_state
 from steps.backups.recovery import run as recovery
 from steps.backups.status.binlog_checks import judge_recovery

@@ -1,7 +1,5 @@
 """Tests that the clusters and the probe pod that Tiphys creates meet a ResourceQuota on requests and limits."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

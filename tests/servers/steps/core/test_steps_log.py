@@ -1,7 +1,5 @@
 """Tests of the steps' structured log: event names, levels and concurrent writers."""
 
-from __future__ import annotations
-
 import ast
 import json
 import re

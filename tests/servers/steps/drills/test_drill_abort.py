@@ -1,7 +1,5 @@
 """Tests that every abort condition stops a drill's fault. The group is real, and only the API server is fake."""
 
-from __future__ import annotations
-
 import copy
 import os
 import re

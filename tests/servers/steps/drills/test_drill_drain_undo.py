@@ -1,7 +1,5 @@
 """Tests of target selection and rollback of the node drain drill, against a real API server."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

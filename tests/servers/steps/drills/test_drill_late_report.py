@@ -1,7 +1,5 @@
 """Tests of building the report for an aborted drill from the files in the bucket."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

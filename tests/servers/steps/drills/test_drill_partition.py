@@ -1,7 +1,5 @@
 """Tests of the `partition` fault: its NetworkPolicy, a blocked TCP listener, and the check that it took effect."""
 
-from __future__ import annotations
-
 import random
 import socket
 import threading

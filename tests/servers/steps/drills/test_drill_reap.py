@@ -1,7 +1,5 @@
 """Tests of the reap step with several clusters, against a real API server."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

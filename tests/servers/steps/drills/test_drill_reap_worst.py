@@ -1,7 +1,5 @@
 """Tests of the reap step with deleted clusters, an API server outage, a concurrent reap and running pods."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """A drill's monitoring threads survive unexpected responses."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

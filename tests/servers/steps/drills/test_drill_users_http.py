@@ -1,7 +1,5 @@
 """Tests of the drill's HTTP clients against servers with correct, failed, late, partial or missing responses."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import socket

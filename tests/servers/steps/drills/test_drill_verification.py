@@ -1,7 +1,5 @@
 """Tests that verifying a drill's writes on a real server gives the same result when the step is retried."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, cast
 

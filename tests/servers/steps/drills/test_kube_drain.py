@@ -1,7 +1,5 @@
 """Tests of draining a node on a real API server, with real pods and PodDisruptionBudgets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any

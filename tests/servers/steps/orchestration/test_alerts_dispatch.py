@@ -1,7 +1,5 @@
 """Tests of the steps that start runs for alerts, failed servers and new primaries, with a real API server."""
 
-from __future__ import annotations
-
 import json
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta

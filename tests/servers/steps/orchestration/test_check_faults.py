@@ -4,8 +4,6 @@ Each fault is evaluated a second time with its check disabled. It must then go u
 check found it.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -1,7 +1,5 @@
 """Tests of notifications through a proxy and to servers with a private CA, all on loopback."""
 
-from __future__ import annotations
-
 import base64
 import os
 import socketserver

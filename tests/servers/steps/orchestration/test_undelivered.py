@@ -1,7 +1,5 @@
 """Tests of listing and deleting dead letters, and of distinguishing lost events from duplicates."""
 
-from __future__ import annotations
-
 import json
 import shlex
 

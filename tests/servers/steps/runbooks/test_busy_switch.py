@@ -1,7 +1,5 @@
 """Tests of switches while clients hold transactions and locks on a real group."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

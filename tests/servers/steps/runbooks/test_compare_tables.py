@@ -1,7 +1,5 @@
 """Tests of compare-members on three real servers."""
 
-from __future__ import annotations
-
 import os
 import threading
 from concurrent.futures import ThreadPoolExecutor

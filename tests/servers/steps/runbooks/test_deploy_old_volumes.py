@@ -1,7 +1,5 @@
 """Tests that the operator takes over servers with data from an earlier cluster without losing transactions."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """deploy-cluster fails at once, with the reason and advice, if the operator rejects the InnoDBCluster."""
 
-from __future__ import annotations
-
 import threading
 from typing import Any
 

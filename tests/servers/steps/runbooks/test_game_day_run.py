@@ -1,7 +1,5 @@
 """Tests of a game day against real API and S3 servers. A thread simulates Argo's workflow controller."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Tests of the runbooks that change the spec, on a real server whose InnoDBCluster is managed by Argo CD."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests of a GitOps sync that reverts spec.version while a real group is being upgraded."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of how incident-report collects data, with its own RBAC roles and with sources that fail or hang."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Tests of the steps of repair-cluster with real servers and no operator."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Tests of the resize-storage step against the local API server and controllers. No MySQL server runs."""
 
-from __future__ import annotations
-
 import itertools
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests of rolling restarts on a real group, with a real API server and a thread that simulates the kubelet."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from typing import Any

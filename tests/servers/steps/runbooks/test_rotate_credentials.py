@@ -1,7 +1,5 @@
 """Tests of rotate-credentials on a real group. The cluster has its own accounts, so the group's root is not changed."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests of what load-sample-data does with objects that it did not create."""
 
-from __future__ import annotations
-
 import pytest
 
 from steps.clients.mysql.connection import query, session

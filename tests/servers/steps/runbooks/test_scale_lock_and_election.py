@@ -1,7 +1,5 @@
 """Tests of the scale-cluster lock, and of how each runbook chooses the next primary, against a real group."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

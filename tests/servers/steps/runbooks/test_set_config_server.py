@@ -1,7 +1,5 @@
 """Tests of validating, applying and rolling back settings on real servers."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Tests of applying and rolling back settings while an unreachable member's persisted variables cannot be read."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import mysql.connector

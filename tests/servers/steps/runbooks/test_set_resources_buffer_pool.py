@@ -1,7 +1,5 @@
 """Tests of resizing the buffer pools of a real group."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 

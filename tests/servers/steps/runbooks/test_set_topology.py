@@ -1,7 +1,5 @@
 """Tests of set-topology against a real group, a Router in front of it, and the real API server."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

@@ -1,7 +1,5 @@
 """Tests of switch-primary against a real group, a Router in front of it, and the real API server."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager

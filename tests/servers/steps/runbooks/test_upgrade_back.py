@@ -1,7 +1,5 @@
 """Tests of upgrade rollback against a real API server: which runs it undoes, and which pods it deletes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

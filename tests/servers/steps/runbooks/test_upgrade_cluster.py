@@ -1,7 +1,5 @@
 """Tests of upgrade-cluster on a real group. The servers keep their version, so an upgrade to another rolls back."""
 
-from __future__ import annotations
-
 from typing import Any
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """Tests of the chart, rendered by Helm. Rendering takes half a second, so the tests share the output."""
 
-from __future__ import annotations
-
 import json
 import re
 from importlib.metadata import version

@@ -1,7 +1,5 @@
 """Tests of the example ApplicationSet, expanded and rendered as Argo CD does it."""
 
-from __future__ import annotations
-
 import re
 from importlib.metadata import version
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests of `helm install`, `upgrade`, `rollback` and `uninstall` against the local API server."""
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Any

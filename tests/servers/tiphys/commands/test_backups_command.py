@@ -1,7 +1,5 @@
 """Tests of `tiphys backups list` and `show`, with a real API server and a real S3 server."""
 
-from __future__ import annotations
-
 import base64
 import json
 import socket

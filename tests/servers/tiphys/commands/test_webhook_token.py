@@ -1,7 +1,5 @@
 """Tests of finding a team's webhook token, with a dedicated event bus and with a shared event bus."""
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests of the `tiphys doctor` checks for controllers, storage and S3, against real servers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

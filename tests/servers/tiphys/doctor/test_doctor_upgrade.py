@@ -1,7 +1,5 @@
 """Tests of the upgrade steps that `doctor` names for an installation of 0.9.0."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from importlib.metadata import version

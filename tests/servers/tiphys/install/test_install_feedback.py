@@ -1,7 +1,5 @@
 """Tests of the step image check, pod readiness waiting, and the advice that install and doctor print."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests that compare the built-in Kustomize subset with `kubectl kustomize`."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests of install, doctor and uninstall against the local API server, without the rest of the platform."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The built package includes the manifests, and pinned dependency versions agree everywhere."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests of installations in several namespaces, beside a team's own objects, and with limited permissions."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

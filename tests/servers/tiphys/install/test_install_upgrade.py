@@ -1,7 +1,5 @@
 """Tests of installs that change an existing event bus or artifact repository."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 

@@ -1,7 +1,5 @@
 """Tests of building each installable part with `kubectl kustomize`, and of the kill switch across an upgrade."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Tests of steps with and without the node permissions, behind a proxy that enforces the roles in the manifests."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Tests of the values for pods, which the chart and `tiphys install --values` must apply in the same way."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Tests that each way of removing Tiphys leaves the namespace, the clusters, the claims and the backup key."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.help.local.apiserver import needs_kubectl

@@ -1,7 +1,5 @@
 """Tests that a first installation needs the step image's name, and that an upgrade keeps it."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

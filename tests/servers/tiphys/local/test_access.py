@@ -1,7 +1,5 @@
 """Tests of locating the API server from a local platform's folder or from a pod's service account."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import subprocess

@@ -1,7 +1,5 @@
 """Tests that the API server's data survives crashes and restarts."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

@@ -1,7 +1,5 @@
 """Tests of garbage collection for dependent objects and for objects in deleted namespaces."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

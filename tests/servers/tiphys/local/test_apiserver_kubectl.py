@@ -1,7 +1,5 @@
 """Tests of kubectl against the local API server."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests of object validation, updates, deletion and listing, over plain HTTP and with the official client."""
 
-from __future__ import annotations
-
 import base64
 import http.client
 import json

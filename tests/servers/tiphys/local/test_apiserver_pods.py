@@ -1,7 +1,5 @@
 """Tests of pod subresources (eviction, binding, logs and exec) and the scale subresource of workloads."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """Tests of watches, with the official client and with raw HTTP streams."""
 
-from __future__ import annotations
-
 import json
 import threading
 import urllib.request

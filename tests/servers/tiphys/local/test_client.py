@@ -1,7 +1,5 @@
 """Tests of the local platform's client, informer and work queue, against a real API server."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import AsyncIterator

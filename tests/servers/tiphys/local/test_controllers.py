@@ -1,7 +1,5 @@
 """Tests of the controllers, kubelet and proxy together, on a real API server with real processes."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import AsyncIterator, Iterator

@@ -1,7 +1,5 @@
 """Tests of the engine process with the real API server, scheduler and kubelet. Steps are local shell commands."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import subprocess

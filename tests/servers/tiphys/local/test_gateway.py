@@ -1,7 +1,5 @@
 """Tests of the webhook gateway against the real API server: authentication, validation and workflow creation."""
 
-from __future__ import annotations
-
 import gzip
 import http.client
 import json

@@ -1,7 +1,5 @@
 """Tests of the local gateway's `/alertmanager` endpoint and resource watch, with a real Alertmanager."""
 
-from __future__ import annotations
-
 import pytest
 
 from eventsources import runbooks, watch

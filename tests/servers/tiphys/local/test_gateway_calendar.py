@@ -1,7 +1,5 @@
 """Tests of calendar events with a real gateway and API server. Each event fires once, even across restarts."""
 
-from __future__ import annotations
-
 import functools
 import json
 import os

@@ -1,7 +1,5 @@
 """Tests of webhook deliveries that the API server rejects, or whose workflow name is already in use."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Tests of signature checks and deduplication of GitHub deliveries in a running gateway."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

@@ -1,7 +1,5 @@
 """Tests of the kubelet against a real API server, with real processes as containers."""
 
-from __future__ import annotations
-
 import base64
 import signal
 import socket

@@ -1,7 +1,5 @@
 """Tests of recovering a container after the kubelet crashes at a critical point."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

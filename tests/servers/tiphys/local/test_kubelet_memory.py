@@ -1,7 +1,5 @@
 """Tests of the local kubelet's memory limit."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests of the local platform's nodes, as read by the official client's typed models."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests of isolating a pod with a NetworkPolicy, and of policies that are not enforced."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import select

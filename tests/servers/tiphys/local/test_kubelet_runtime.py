@@ -1,7 +1,5 @@
 """Tests of the process runtime: exit codes, logs, signals, leftover processes and process adoption."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

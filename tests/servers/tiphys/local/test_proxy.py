@@ -1,7 +1,5 @@
 """Tests of the Service proxy with real sockets: load balancing, refusal, half-close, backpressure and resets."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -1,7 +1,5 @@
 """Tests of the local platform's sample web application, over HTTP and with a real server."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from contextlib import closing

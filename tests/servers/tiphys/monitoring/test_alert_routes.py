@@ -1,7 +1,5 @@
 """Tests of the routes in docs/alerts.md with a real Alertmanager, added to several ordinary configurations."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

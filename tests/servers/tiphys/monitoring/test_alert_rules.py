@@ -4,8 +4,6 @@ Each history has its own namespace, which identifies it in promtool's output. A 
 firing when it ends, so it also tests that no other rule fires.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

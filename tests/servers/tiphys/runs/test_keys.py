@@ -3,8 +3,6 @@
 No workflow engine is running, so the tests write each run's status themselves.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -3,8 +3,6 @@
 The local API server runs without an engine or Argo server.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import json

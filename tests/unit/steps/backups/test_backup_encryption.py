@@ -1,7 +1,5 @@
 """Tests that a backup can be decrypted only with the right key, and that any modification is detected."""
 
-from __future__ import annotations
-
 import base64
 import io
 import json

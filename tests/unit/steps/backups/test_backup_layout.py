@@ -1,7 +1,5 @@
 """Tests of backup file names and JSON files, compared with a dump that MySQL Shell wrote."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests of backup planning: chunk ranges, column expressions, name patterns, source choice, memory, S3 errors."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 import time

@@ -1,7 +1,5 @@
 """Tests of backup retention, with property-based tests and worked examples."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 

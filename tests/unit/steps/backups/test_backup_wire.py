@@ -1,7 +1,5 @@
 """Tests that `ResultSetReader` produces the same lines as a simple encoder, for any packet size and fragmentation."""
 
-from __future__ import annotations
-
 import base64
 import random
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tests that chunk indexes match those that MySQL Shell writes, regardless of how the rows are split."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

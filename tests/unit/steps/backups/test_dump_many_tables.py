@@ -1,7 +1,5 @@
 """Tests that dump processing is linear in the number of tables. They count function calls, not time."""
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

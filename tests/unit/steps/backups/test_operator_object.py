@@ -1,7 +1,5 @@
 """Tests that Oracle's operator accepts the fields of the MySQLBackup and Secret that Tiphys creates."""
 
-from __future__ import annotations
-
 import base64
 import os
 from pathlib import Path

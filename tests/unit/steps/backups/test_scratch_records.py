@@ -4,8 +4,6 @@
 field has a placeholder value that differs from its default.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests of parsing, containment and union of GTID sets."""
 
-from __future__ import annotations
-
 import pytest
 
 from steps.clients.mysql.gtid import GtidSet

@@ -1,7 +1,5 @@
 """Tests of describing why a pod is not ready, derived from its status."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

@@ -1,7 +1,5 @@
 """All parts of a multipart upload except the last must have the same size, which some S3 servers require."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import os

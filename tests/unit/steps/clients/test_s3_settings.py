@@ -1,7 +1,5 @@
 """Tests of parsing and validating the S3 settings."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

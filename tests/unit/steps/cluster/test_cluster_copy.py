@@ -1,7 +1,5 @@
 """Tests of the cluster spec that a backup stores, and of the cluster copies that are derived from it."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

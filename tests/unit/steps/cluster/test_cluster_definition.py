@@ -1,7 +1,5 @@
 """Tests of generating an InnoDBCluster manifest, and of comparing an existing cluster with a request."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """Tests of the findings that check-cluster derives from a cluster's state."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 

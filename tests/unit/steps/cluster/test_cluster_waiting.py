@@ -1,7 +1,5 @@
 """Tests of log messages and errors while waiting for a cluster."""
 
-from __future__ import annotations
-
 import json
 import math
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests that the `critical-findings` output is valid JSON of bounded size and lists as many clusters as possible."""
 
-from __future__ import annotations
-
 import json
 
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding

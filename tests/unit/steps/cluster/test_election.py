@@ -1,7 +1,5 @@
 """Tests of the rule for choosing the next primary."""
 
-from __future__ import annotations
-
 import pytest
 
 from steps.cluster.operations.election import choose_primary

@@ -1,7 +1,5 @@
 """Tests of the resources that new InnoDBClusters get under a ResourceQuota."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of determining the primary from the majority of the members' views."""
 
-from __future__ import annotations
-
 from steps.cluster.state.topology import IN_GROUP, Member, Topology, View, locate_members, majority_topology
 
 A, B, C = "uuid-a", "uuid-b", "uuid-c"

@@ -1,7 +1,5 @@
 """Tests of parsing pasted settings and GTID sets, and of the error messages for invalid input."""
 
-from __future__ import annotations
-
 import click
 import pytest
 

@@ -3,8 +3,6 @@
 A step must fail with a clear error if the template is newer than the image, and still run if the template is older.
 """
 
-from __future__ import annotations
-
 import json
 from importlib.metadata import version
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The CLI, the webhook and the step normalize typed values in the same way."""
 
-from __future__ import annotations
-
 import re
 
 import click

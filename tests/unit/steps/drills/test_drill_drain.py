@@ -1,7 +1,5 @@
 """Tests of the node drain drill: planning, safety checks, and the check that the drain took effect."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any

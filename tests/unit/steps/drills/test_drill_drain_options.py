@@ -1,7 +1,5 @@
 """Tests of the drain drill's kubectl-style parameters and their deprecated aliases."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

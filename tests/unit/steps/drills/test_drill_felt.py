@@ -1,7 +1,5 @@
 """Tests of how application availability is calculated and reported."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests of stopping an injected fault, and of the recovery timeout."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from typing import cast

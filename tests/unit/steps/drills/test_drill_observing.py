@@ -1,7 +1,5 @@
 """Tests of measuring a drill's impact on clients. Unverified results are reported as unknown."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
 from typing import Any, cast

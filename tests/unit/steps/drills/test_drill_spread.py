@@ -1,7 +1,5 @@
 """Tests of moving members apart when a drain has left several on the same node."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import cast
 

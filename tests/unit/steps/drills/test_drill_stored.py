@@ -5,8 +5,6 @@ measurement with its verification and report, and the state of a game day. ``dat
 measurement in the form of releases 0.6.0 to 0.9.0.
 """
 
-from __future__ import annotations
-
 import gzip
 import json
 from pathlib import Path

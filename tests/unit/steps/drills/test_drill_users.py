@@ -1,7 +1,5 @@
 """Tests of the application's URL, its Service address and the request timeout."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 import click

@@ -1,7 +1,5 @@
 """Tests of drain planning: which pods are evicted, in which order, and with which timeout."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests of trimming alert payloads, and of mapping alerts to clusters and runbooks."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Tests of check-cluster's findings about settings, disks, clocks, budgets and locks, and its reports."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Tests of the verdict of compare-members, and of how it describes differences."""
 
-from __future__ import annotations
-
 import pytest
 
 from steps.backups.comparison.members.findings import MAX_LINES, State, group_members, minority_of

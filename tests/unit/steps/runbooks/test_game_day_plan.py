@@ -1,7 +1,5 @@
 """Tests of parsing and validating a game day's drill list, and the limits for webhooks."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

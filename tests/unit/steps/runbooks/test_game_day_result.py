@@ -1,7 +1,5 @@
 """Tests of a game day's score, verdict, regression check and reports."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 from xml.etree import ElementTree

@@ -1,7 +1,5 @@
 """Tests of determining an incident's likely cause, from real server logs and recordings of Oracle's operator."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any

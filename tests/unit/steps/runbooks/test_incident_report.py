@@ -1,7 +1,5 @@
 """Tests of the incident report's page, archive, timeline and removal of secrets."""
 
-from __future__ import annotations
-
 import base64
 import json
 import tarfile

@@ -1,7 +1,5 @@
 """Tests of the advice for a cluster that is down: wait if the operator can finish, and otherwise name the obstacle."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests of the safety checks, the plan and the template of rebuild-member."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests of the plans of repair-cluster, and of the evidence that a server is stopped."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 

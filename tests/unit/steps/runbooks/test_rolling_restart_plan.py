@@ -1,7 +1,5 @@
 """Tests of planning rolling restarts: order, completed restarts, the next primary and refusals."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

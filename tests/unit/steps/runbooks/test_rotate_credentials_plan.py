@@ -1,7 +1,5 @@
 """Tests of the decisions of rotate-credentials that need no server."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

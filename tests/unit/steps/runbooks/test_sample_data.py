@@ -1,7 +1,5 @@
 """Tests of generated sample data: row counts, referential integrity, plausible values and reproducibility."""
 
-from __future__ import annotations
-
 import ast
 import functools
 from collections import Counter, defaultdict

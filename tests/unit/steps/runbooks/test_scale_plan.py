@@ -1,7 +1,5 @@
 """Tests of scale-cluster planning: action order, refusals and warnings."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from steps.runbooks.scale_cluster.plan import CurrentSize, describe_actions, plan

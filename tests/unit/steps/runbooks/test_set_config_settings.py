@@ -1,7 +1,5 @@
 """Tests of parsing settings, forbidden variables, and merging into my.cnf."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of the parsing, planning and checks of set-resources."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

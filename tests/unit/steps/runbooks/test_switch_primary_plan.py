@@ -1,7 +1,5 @@
 """Tests of choosing the new primary, and of the reasons to refuse a switchover."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

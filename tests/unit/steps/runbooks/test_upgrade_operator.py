@@ -1,7 +1,5 @@
 """Tests of detecting the operator's version and refusing upgrades that this version does not support."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of supported upgrade paths, incompatibility findings and upgrade plans."""
 
-from __future__ import annotations
-
 import pytest
 
 from steps.cluster.model.operator.images import tag_of, unrecoverable

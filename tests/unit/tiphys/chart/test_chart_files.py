@@ -1,7 +1,5 @@
 """Tests of the chart's generated files. tests/servers/tiphys/chart/test_chart.py renders them with Helm."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests of the command groups in `tiphys --help`."""
 
-from __future__ import annotations
-
 import importlib
 import pkgutil
 

@@ -1,7 +1,5 @@
 """Tests of the `tiphys` help texts."""
 
-from __future__ import annotations
-
 import pytest
 from click.testing import CliRunner
 

@@ -1,7 +1,5 @@
 """Tests of the demo's output, failures and cleanup. These tests do not start a platform."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Tests that Flux keeps the fields that users set with the commands in the manual and in messages."""
 
-from __future__ import annotations
-
 import re
 
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION, kubectl

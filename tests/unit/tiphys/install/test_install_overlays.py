@@ -1,7 +1,5 @@
 """Tests of building overlays and filling in installation-specific values."""
 
-from __future__ import annotations
-
 import copy
 import json
 from importlib.metadata import version

@@ -1,7 +1,5 @@
 """Tests of install logic that needs no cluster: ownership, user-set values, diffs and finding levels."""
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests of the schedules, pods and settings in the manifests that `tiphys install --kit` applies."""
 
-from __future__ import annotations
-
 import copy
 import json
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Tests that the kustomizations contain nothing that holds data, because `kubectl delete -k` deletes all of it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

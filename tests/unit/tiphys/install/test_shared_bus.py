@@ -1,7 +1,5 @@
 """Tests of moving a team's Sensors and EventSources to a shared event bus."""
 
-from __future__ import annotations
-
 import base64
 import copy
 import json

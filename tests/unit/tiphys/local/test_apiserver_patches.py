@@ -1,7 +1,5 @@
 """Tests of the API server's patch functions, and of server-side apply and its conflicts."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

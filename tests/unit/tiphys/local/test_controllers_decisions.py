@@ -1,7 +1,5 @@
 """Tests of the controllers' decision functions: scheduling, plans, rollouts, disruption budgets and endpoints."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests of the cases in which Argo's cron schedules differ from those of cronsim."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from zoneinfo import ZoneInfo
 

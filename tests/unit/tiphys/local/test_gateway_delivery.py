@@ -1,7 +1,5 @@
 """Tests of rate limits, retries and dead-letter settings for the delivery of accepted events."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Tests of the Lua sandbox for Sensor scripts, and the paths that read and set event values."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The store of accepted events is durable, deduplicates events and never reuses a name."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import sqlite3

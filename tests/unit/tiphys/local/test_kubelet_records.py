@@ -1,7 +1,5 @@
 """Tests of the container records that a kubelet loads at startup."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

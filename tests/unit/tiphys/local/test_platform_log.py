@@ -1,7 +1,5 @@
 """Tests of event names in the logs of the local platform's processes."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

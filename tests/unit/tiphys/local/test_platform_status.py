@@ -1,7 +1,5 @@
 """Tests of the `tiphys status` output, rendered from plain values."""
 
-from __future__ import annotations
-
 import io
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Metrics are emitted only if they have a value, are consistent across templates and appear on the dashboard."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

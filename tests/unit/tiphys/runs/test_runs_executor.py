@@ -1,7 +1,5 @@
 """Tests of separating Argo executor log lines from step log lines."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

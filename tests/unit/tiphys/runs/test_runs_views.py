@@ -1,7 +1,5 @@
 """Tests of pure functions that format runs, steps and log lines."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import io

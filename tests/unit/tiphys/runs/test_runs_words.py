@@ -1,7 +1,5 @@
 """Tests of progress messages that are shown while waiting for a run."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Iterator

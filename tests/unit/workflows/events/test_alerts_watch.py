@@ -1,7 +1,5 @@
 """Tests of the Sensor's filter for failed servers, mostly with recordings of Oracle's operator."""
 
-from __future__ import annotations
-
 import copy
 import json
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Tests of calendar schedules, intervals, excluded dates and catch-up, and the calendar Sensor's Lua script."""
 
-from __future__ import annotations
-
 import copy
 import random
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Tests that an event which has waited for more than an hour starts no disruptive run."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """Tests of the GitHub Sensor and overlay. Deliveries are validated by the same rules as webhook requests."""
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Any

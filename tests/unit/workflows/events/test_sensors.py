@@ -1,7 +1,5 @@
 """Tests of the rendered Sensor filters, run in the gateway's Lua sandbox with valid and invalid bodies."""
 
-from __future__ import annotations
-
 import copy
 import json
 import re

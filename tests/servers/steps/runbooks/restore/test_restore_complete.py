@@ -1,7 +1,5 @@
 """Tests that a restore is complete only if the application works, and names what still differs."""
 
-from __future__ import annotations
-
 import pytest
 
 from steps.backups.loading.persisted import apply_settings

@@ -1,7 +1,5 @@
 """Tests of faults during a restore: a killed step or server, a full disk and a wrong password."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator

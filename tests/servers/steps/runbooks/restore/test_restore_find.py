@@ -1,7 +1,5 @@
 """Tests of the step find-backup, which inspects a backup to choose the version and size of a new cluster."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of histograms in a replication group, where only the primary has them."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

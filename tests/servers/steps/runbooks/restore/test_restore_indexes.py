@@ -1,7 +1,5 @@
 """Tests of which indexes a restore defers, and that the final table definition is unchanged."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

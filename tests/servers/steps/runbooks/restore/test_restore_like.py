@@ -1,7 +1,5 @@
 """Tests of the restore steps with the `like` option, against an API server and S3."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Tests of restoring unusual schemas and accounts. Each object is either restored or reported as missing."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterator, Sequence
 from pathlib import Path

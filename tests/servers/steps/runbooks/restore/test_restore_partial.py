@@ -1,7 +1,5 @@
 """Tests of `replace=true` with backups whose filters left objects out."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests of single-table restores and `replace=true` on one server. Old tables are kept, even after a failure."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterator
 from pathlib import Path

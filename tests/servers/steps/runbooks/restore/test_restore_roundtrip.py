@@ -1,7 +1,5 @@
 """A round trip through `backup`, S3 and `restore` on a real server preserves every checksum and definition."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of restoring a sample dump written by MySQL Shell into a real single-member group."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

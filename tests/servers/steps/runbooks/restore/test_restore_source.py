@@ -1,7 +1,5 @@
 """Tests of reading a dump from an S3 server, including connection failures."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests of what clients see during the load, at the swap, and after a killed restore with `replace=true`."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

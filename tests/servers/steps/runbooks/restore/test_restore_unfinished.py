@@ -1,7 +1,5 @@
 """Tests of stopped restores: refused backups, the printed commands, `latest`, leases, and dry runs."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Tests of replacing a table in a group of three while clients use it. No acknowledged write may be lost."""
 
-from __future__ import annotations
-
 import threading
 import time
 import uuid

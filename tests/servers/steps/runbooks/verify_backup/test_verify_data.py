@@ -4,8 +4,6 @@ The backup is compared with its own source, which is equivalent to comparing it 
 the server or the backup to create differences.
 """
 
-from __future__ import annotations
-
 import base64
 import dataclasses
 import os

@@ -1,7 +1,5 @@
 """Tests of scratch clusters on a real API server: their ownership, the settings that they copy, and their removal."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Tests that the client programs in the local MySQL image run."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

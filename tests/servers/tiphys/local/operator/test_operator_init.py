@@ -1,7 +1,5 @@
 """Tests of the sidecar's `initDB` load from S3, which can be repeated and never overwrites existing data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from typing import Any

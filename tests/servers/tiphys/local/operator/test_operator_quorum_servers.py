@@ -1,7 +1,5 @@
 """Tests of forcing a quorum and recovering from a stuck rejoin, with real servers."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 from dataclasses import replace

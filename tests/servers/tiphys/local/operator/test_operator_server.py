@@ -1,7 +1,5 @@
 """Tests of the sidecar and the operator on a real server, with the accounts of operators 9.1 and 9.3."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator

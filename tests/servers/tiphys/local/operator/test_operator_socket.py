@@ -1,7 +1,5 @@
 """A server's socket path stays within the length limit for any folder depth."""
 
-from __future__ import annotations
-
 import os
 import socket
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A version change updates the images and the configuration on the local platform."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from tests.help.local.apiserver import ApiServer

@@ -1,7 +1,5 @@
 """Tests of restore logic without a server: splitting SQL files, detecting keys, batching rows and reading a plan."""
 
-from __future__ import annotations
-
 import io
 import json
 import random

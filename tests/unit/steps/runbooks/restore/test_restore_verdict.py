@@ -1,7 +1,5 @@
 """Tests of what the `restore` step returns if the server rejected some objects."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Tests of how `expect` values are parsed from a ConfigMap, stored, and compared with query results."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests of user-defined queries: parsing their list, and comparing results with expectations."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests of the verification verdict and its HTML, JSON and JUnit reports, computed from synthetic results."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests of the local operator's cluster diagnosis, member actions and desired metadata."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests of the images that cluster pods use on Kubernetes, and of each role's command in the combined image."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests of the local operator's spec parsing, generated Kubernetes objects and server configuration."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests of when the local operator notices group changes and checks new pods, and of its timing settings."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

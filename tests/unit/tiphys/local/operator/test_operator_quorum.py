@@ -1,7 +1,5 @@
 """Tests of the local operator's decisions on forcing a quorum, rejoining members and restarting a stuck group."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

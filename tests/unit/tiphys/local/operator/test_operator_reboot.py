@@ -1,7 +1,5 @@
 """Tests that the choice of the bootstrap server never creates a second group or loses a transaction."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

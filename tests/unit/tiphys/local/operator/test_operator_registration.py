@@ -1,7 +1,5 @@
 """Tests of when a new member is added to the cluster metadata, including after a primary change."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests that the local operator reads its accounts for each operation, as Oracle's operator does."""
 
-from __future__ import annotations
-
 import base64
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests of the local operator's version checks, and of choosing the MySQL installation for an image tag."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path
