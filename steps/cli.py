@@ -1,14 +1,17 @@
 """The `step` program, which has one subcommand per step and imports each on demand."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from steps.core.registry import COMMANDS, find_step
 from steps.core.termination import exiting_despite_threads, skip_collection_at_exit
-
-if TYPE_CHECKING:
-    from steps.core.parameters import Parameter
+lazy from steps.core.declare import StepCommand
+lazy from steps.core.errors import StepError
+lazy from steps.core.log import set_step
+lazy from steps.core.parameters import Parameter
+lazy from steps.core.step_result import exit_with_error
+lazy from steps.core.template_version import check_template_version
 
 
 class LazyGroup(click.Group):
@@ -34,11 +37,6 @@ class LazyGroup(click.Group):
 
         A template that is newer than this program may use commands or options that the program does not have.
         """
-        from steps.core.errors import StepError
-        from steps.core.log import set_step
-        from steps.core.step_result import exit_with_error
-        from steps.core.template_version import check_template_version
-
         set_step(args[0])
         try:
             check_template_version()
@@ -71,8 +69,6 @@ def template_options(template: dict[str, Any], *, skip_strangers: bool = False) 
         skip_strangers: Skip steps that cannot be imported instead of raising. A template from another version may
             contain such steps.
     """
-    from steps.core.declare import StepCommand
-
     options: dict[str, Parameter] = {}
     context = click.Context(main)
     for part in template["spec"].get("templates") or []:

@@ -7,6 +7,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
+lazy from importlib.metadata import version
 
 import click
 
@@ -15,6 +16,7 @@ from steps.core.terminal import EscapingStream, standard_streams, unescaped
 from steps.core.termination import skip_collection_at_exit
 from tiphys.kubeconfig_options import inherited
 from tiphys.target import naming_target
+lazy from tiphys.suggest import nearest
 
 PLATFORM = "tiphys.commands.platform"
 RUNS = "tiphys.commands.runs"
@@ -115,8 +117,6 @@ class LazyGroup(click.Group):
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """Find the command, or fail with a suggestion of similar names."""
         if args and args[0] not in COMMANDS and not args[0].startswith("-"):
-            from tiphys.suggest import nearest
-
             folder = Path(__file__).parent.parent / "workflows"
             runbooks = [module.name.replace("_", "-") for module in pkgutil.iter_modules([str(folder)])]
             if args[0] in runbooks:
@@ -131,8 +131,6 @@ class LazyGroup(click.Group):
 
 def _show_version(ctx: click.Context, _parameter: click.Parameter, requested: bool) -> None:
     if requested and not ctx.resilient_parsing:
-        from importlib.metadata import version
-
         click.echo(f"tiphys {version('tiphys')}")
         ctx.exit()
 

@@ -17,6 +17,8 @@ from tiphys.monitoring import alerts, dashboard, page
 from tiphys.reference import rights
 from tiphys.reference.pages import RUNBOOK_PAGES, SETTINGS_PAGE, reference_pages, settings_page
 from tiphys.yaml_text import as_yaml
+lazy from tiphys.local.engine.supported import check as engine_check
+lazy from tiphys.local.events.check import check as gateway_check
 
 PACKAGES = ("workflows", "eventsources", "sensors")
 MARK = "# Rendered by `tiphys render` from "
@@ -166,9 +168,6 @@ def overlays_of(base: Path) -> dict[str, int]:
 
 def not_honoured(objects: dict[str, dict[str, Any]]) -> list[str]:
     """Return one line, with file and field path, for each field that the local platform does not support."""
-    from tiphys.local.engine.supported import check as engine_check
-    from tiphys.local.events.check import check as gateway_check
-
     return [
         f"{name}: {fault}"
         for name, manifest in objects.items()

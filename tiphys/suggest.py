@@ -1,6 +1,7 @@
 """Suggests corrections for mistyped names."""
 
 from collections.abc import Iterable
+lazy import difflib
 
 
 def nearest(word: str, names: Iterable[str]) -> str:
@@ -9,7 +10,6 @@ def nearest(word: str, names: Iterable[str]) -> str:
     The order of hyphenated parts is ignored, so `kill-router` matches `router-kill` rather than another name that
     starts with "kill".
     """
-    import difflib
 
     def in_order(name: str) -> str:
         return "-".join(sorted(name.split("-")))

@@ -6,6 +6,9 @@ from typing import Any
 
 import click
 
+lazy from tiphys.clients.user import address
+lazy from tiphys.local.process.settings import default_home
+
 _RUNS = {"submit", "trigger", "import", "resume", "stop", "terminate", "undelivered", "notify test"}
 ON_CLUSTER = _RUNS | {"doctor", "install", "uninstall", "backups keep", "backups release"}
 ON_PLATFORM = {"demo", "up", "down"}
@@ -29,8 +32,6 @@ def naming_target(command: click.Command, name: str) -> click.Command:
 
 
 def _target(name: str, options: dict[str, Any]) -> str:
-    from tiphys.clients.user import address
-    from tiphys.local.process.settings import default_home
 
     if name in ON_PLATFORM:
         return f"local platform {default_home()}"

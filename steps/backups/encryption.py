@@ -23,6 +23,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
+lazy from cryptography.exceptions import InvalidTag
+lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+lazy from cryptography.hazmat.primitives.hashes import SHA256
+lazy from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+
 from steps.backups.documents import dumps, loads
 from steps.backups.key_policy import ACCEPTED_VARIABLE, KEY_VARIABLE, SECRET, require_no_key_needed
 from steps.core.advice import manual
@@ -167,8 +172,6 @@ class Cipher:
     @classmethod
     def new(cls, keyring: Keyring, backup: str) -> Cipher:
         """Return a cipher with a new random data key for a new backup."""
-        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
         data_key, nonce, key = os.urandom(32), os.urandom(NONCE_BYTES), keyring.current
         wrapped = nonce + AESGCM(key.raw).encrypt(nonce, data_key, _key_wrap_context(backup))
         return cls(
@@ -187,9 +190,6 @@ class Cipher:
             StepError: The required key is not in the keyring, or the scheme is not supported.
             DecryptionError: The data key was modified, or was not wrapped with this key.
         """
-        from cryptography.exceptions import InvalidTag
-        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
         name, encryption = manifest.get("name"), manifest["encryption"]
         if not isinstance(encryption, dict) or encryption.get("scheme") != SCHEME:
             scheme = encryption.get("scheme") if isinstance(encryption, dict) else encryption
@@ -239,8 +239,6 @@ class Cipher:
 
         A collision cannot be constructed without the key, provided that the tags are stored only in encrypted files.
         """
-        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
         gcm = AESGCM(self._derive(b"tags", b""))
         return lambda content: gcm.encrypt(bytes(NONCE_BYTES), b"", content)
 
@@ -281,8 +279,6 @@ class Cipher:
         return hmac.digest(self._derive(b"manifest", b""), _canonical(document), "sha256").hex()
 
     def _derive(self, purpose: bytes, salt: bytes) -> bytes:
-        from cryptography.hazmat.primitives.hashes import SHA256
-        from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
         return HKDF(SHA256(), 32, salt, b"tiphys " + purpose).derive(self._data_key)
 
@@ -291,7 +287,6 @@ class FileEncryptor:
     """Encrypts one file incrementally."""
 
     def __init__(self, name: str, salt: bytes, key: bytes) -> None:
-        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
         self._name, self._gcm, self._number = name, AESGCM(key), 0
         self._pending = b""
@@ -355,8 +350,6 @@ class DecryptingStream:
         self._buffer = b"".join(parts)
 
     def _segment(self) -> bytes:
-        from cryptography.exceptions import InvalidTag
-        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
         if self._gcm is None:
             self._fill(HEADER_BYTES)

@@ -4,10 +4,9 @@ The templates depend on these codes in ``retryStrategy.expression``. Only :class
 """
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any, ClassVar, Self
+from typing import Any, ClassVar, Self
 
-if TYPE_CHECKING:
-    from steps.core.advice import Advice
+lazy from steps.core.advice import Advice
 
 
 class StepError(Exception):

@@ -7,6 +7,8 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
+lazy from lupa.luajit21 import LuaRuntime
+
 _thread_local = threading.local()
 
 
@@ -19,8 +21,6 @@ def has_luajit() -> bool:
 def run_lua(file: Path) -> tuple[Any, Any]:
     """Return this thread's Lua runtime, and the value that a file returns. Both are reused, to keep compiled code."""
     if not hasattr(_thread_local, "lua"):
-        from lupa.luajit21 import LuaRuntime
-
         lua = LuaRuntime(encoding=None, unpack_returned_tuples=True, register_eval=False, register_builtins=False)
         _thread_local.lua, _thread_local.values = lua, {}
     if file not in _thread_local.values:

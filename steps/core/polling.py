@@ -4,6 +4,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Self
+lazy import asyncio
 
 
 class Clock:
@@ -19,9 +20,6 @@ class Clock:
 
     async def sleep_async(self, seconds: float) -> None:
         """Suspend the calling asyncio task for `seconds`."""
-        # Import asyncio only when needed, because the steps do not use it and would start more slowly.
-        import asyncio
-
         await asyncio.sleep(seconds)
 
 

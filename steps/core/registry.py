@@ -1,12 +1,9 @@
 """The names of all steps. A step's module is imported only if the step is used."""
 
 from pkgutil import resolve_name
-from typing import TYPE_CHECKING
 
 from steps.core.runbook import runbook_modules
-
-if TYPE_CHECKING:
-    from steps.core.declare import StepCommand
+lazy from steps.core.declare import StepCommand
 
 _SHARED_STEPS = {
     "call": ("steps.orchestration.call:call", "Start a runbook and wait for its result."),

@@ -6,10 +6,12 @@ from collections.abc import Mapping
 from urllib.parse import quote, urlencode
 
 import click
+lazy from markupsafe import Markup
 
 from steps.core.advice import CLAIMS, Advice, Risk
 from steps.core.parameters import as_text, describe
 from steps.core.runbook import declarations
+lazy from steps.core.registry import find_step, steps_of
 
 UI_VARIABLE = "TIPHYS_ARGO_UI_URL"
 _BORROWED_STEPS = {
@@ -27,7 +29,7 @@ def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: o
     Raises:
         ValueError: The runbook would reject the parameters, or they include a claim that only a person can make.
     """
-    from steps.core.registry import steps_of  # It loads every declaration, which most steps do not need.
+    from steps.core.registry import steps_of
 
     values = {name.strip("_").replace("_", "-"): as_text(each) for name, each in parameters.items() if each is not None}
     steps = steps_of(runbook)
@@ -49,8 +51,6 @@ def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: o
 
 def without_defaults(runbook: str, parameters: Mapping[str, str]) -> dict[str, str]:
     """Return the parameters that a request must state, because the runbook's template has another default."""
-    from steps.core.registry import find_step, steps_of
-
     if runbook not in declarations():
         # A step may not read templates, and even an empty value can override a default of a custom one.
         return dict(parameters)
@@ -74,8 +74,6 @@ def ui_address(setting: str) -> str:
 
 def form_url(advice: Advice, ui: str, namespace: str) -> str:
     """Return the address of the prefilled form in the Argo UI, or an empty string. It is a dry run if there is one."""
-    from steps.core.registry import steps_of
-
     if not (advice.runbook and ui.startswith(("https://", "http://"))):
         return ""
     parameters = dict(advice.parameters)
@@ -89,8 +87,6 @@ def form_url(advice: Advice, ui: str, namespace: str) -> str:
 
 def form_link(advice: Advice, namespace: str) -> str:
     """Return a report's paragraph with the link to the prefilled form, or an empty string."""
-    from markupsafe import Markup
-
     url = form_url(advice, ui_address(os.environ.get(UI_VARIABLE, "")), namespace)
     # Argo shows a report in a sandboxed frame, in which its own pages do not load and `target` has no effect.
     link = Markup('<p><a href="{}">Form of {} in the Argo UI</a> (open it in a new tab)</p>')

@@ -3,14 +3,14 @@
 from collections.abc import Iterator
 from typing import Any
 
+lazy import yaml
+
 _SPACES = {"\t": "a tab", "\N{NO-BREAK SPACE}": "a no-break space"}
 _MERGE_KEY = "<<"
 
 
 def yaml_mistake(text: str) -> str:
     """Describe the first repeated key or wrong kind of space, or return "". No value is quoted, as it may be secret."""
-    import yaml
-
     try:
         root = yaml.compose(text, yaml.BaseLoader)
     except yaml.MarkedYAMLError as error:

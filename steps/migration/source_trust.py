@@ -6,6 +6,8 @@ import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+lazy from cryptography import x509
+
 from steps.clients.mysql.connection import read_certificate
 from steps.clients.mysql.tls import Peer, Trust, read_authority, rejection, verifying_context
 from steps.core.errors import BadParameters, Refused
@@ -70,8 +72,6 @@ class SourceFingerprint(Trust):
 
     def for_channel(self, host: str, port: int) -> ChannelTrust:
         """Return the CA that the source presents with the accepted certificate. Raise Refused if it presents none."""
-        from cryptography import x509
-
         peer = read_certificate(host, port)
         self.check(peer)
         own, root = (x509.load_der_x509_certificate(peer.chain[index]) for index in (0, -1))

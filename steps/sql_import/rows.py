@@ -11,6 +11,8 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from itertools import cycle
 
+lazy import mysql.connector
+
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.tokens import Name
 from steps.core.errors import StepError
@@ -106,8 +108,6 @@ class RowLoader:
 
     def _insert(self, number: int, batch: list[Rows], spread: bool) -> bool:
         """Run one transaction, and return whether it generated an AUTO_INCREMENT value."""
-        import mysql.connector
-
         session = self._sessions[number]
         for attempts_left in reversed(range(ATTEMPTS)):
             query(session.connection, "DO LAST_INSERT_ID(0)")

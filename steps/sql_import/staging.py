@@ -4,6 +4,8 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, closing
 
+lazy import mysql.connector
+
 from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS, MAX_BYTES, MIN_BYTES, split_definition
 from steps.backups.loading.objects import VIEW_SQL_MODE
 from steps.backups.loading.rows import Target
@@ -116,8 +118,6 @@ class RemovedIndexes:
 
     def remove(self, name: Name) -> None:
         """Remove a table's indexes, if it is large and this is the first call for it."""
-        import mysql.connector
-
         if name not in self._large:
             return
         self._large.remove(name)

@@ -6,6 +6,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 
+lazy import mysql.connector
+
 from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
 from steps.backups.swap.staging import TemporaryNames
@@ -82,8 +84,6 @@ class StagingSession:
 
     def run(self, action: Action) -> int:
         """Run a statement, and return its number of warnings. Raise Rejected if it fails."""
-        import mysql.connector
-
         schema = self._staging.get(action.session.schema) or self._staging[action.name.schema]
         try:
             if self._current != (action.session, schema):

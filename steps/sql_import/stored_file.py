@@ -10,6 +10,8 @@ import uuid
 from collections.abc import Iterable, Iterator
 from contextlib import closing
 
+lazy import zstandard
+
 from steps.backups.dump_format.source import Stream
 from steps.backups.encryption import Cipher, Keyring, check_plain_allowed
 from steps.clients.s3.bucket import Bucket
@@ -26,8 +28,6 @@ BLOCK_BYTES = 1024 * 1024
 
 def upload_file(bucket: Bucket, chunks: Iterable[bytes], keyring: Keyring | None) -> str:
     """Compress, encrypt and upload SQL text, and return its new key."""
-    import zstandard
-
     key = f"imports/upload-{uuid.uuid4().hex[:16]}"
     cipher = Cipher.new(keyring, key) if keyring else None
     seal = cipher.sealer(key).seal if cipher else lambda content, _last: content

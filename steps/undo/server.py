@@ -6,6 +6,8 @@ from base64 import b64encode
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+lazy import mysql.connector
+
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, refuses_statement
 from steps.clients.mysql.error_numbers import UNKNOWN_SESSION, suppress_mysql
 from steps.clients.mysql.gtid import GtidSet
@@ -70,8 +72,6 @@ class Server:
 
     def run_private(self, sql: str | bytes) -> list[tuple[Any, ...]]:
         """Run a statement that handles row values. On failure, hide MySQL's error message, which can include them."""
-        import mysql.connector
-
         try:
             if isinstance(sql, str):
                 return self.run(sql)

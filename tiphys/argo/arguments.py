@@ -4,15 +4,14 @@ Argo does not check enums if a template is submitted by reference, and it detect
 """
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from steps.clients.kube.workflows import CRON_LABEL
 from steps.core.runbook import priority_of
 from steps.core.substitution import substitution_problem
 from tiphys.suggest import did_you_mean
-
-if TYPE_CHECKING:
-    from steps.core.parameters import Parameter
+lazy from steps.core.parameters import Parameter
+lazy from tiphys.argo.rules import describe_values, value_error
 
 
 def errors_by_rules(template: dict[str, Any], values: dict[str, str], rules: Mapping[str, Parameter]) -> list[str]:
@@ -24,8 +23,6 @@ def errors_by_rules(template: dict[str, Any], values: dict[str, str], rules: Map
             use some values directly in mutex names and `when` conditions.
         rules: The result of :func:`tiphys.argo.rules.rules_by_parameter`.
     """
-    from tiphys.argo.rules import describe_values, value_error
-
     name = template["metadata"]["name"]
     errors = [f"{name} has no parameter {key!r}{_hint(key, list(rules))}" for key in values if key not in rules]
     for key, rule in rules.items():

@@ -2,6 +2,8 @@
 
 from functools import cache
 
+lazy from mysql.connector.charsets import MYSQL_CHARACTER_SETS
+
 BINARY = 63
 """The ID of the collation `binary`."""
 
@@ -44,8 +46,6 @@ _DISPUTED = {
 @cache
 def collation_names(collation: int) -> tuple[str, str]:
     """Return the character set and the name of a collation, or empty strings if its ID is unknown."""
-    from mysql.connector.charsets import MYSQL_CHARACTER_SETS
-
     known = MYSQL_CHARACTER_SETS[collation] if collation < len(MYSQL_CHARACTER_SETS) else None
     return (known[0], known[1]) if known else ("", "")
 

@@ -8,6 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
+lazy from websocket import WebSocketBadStatusException, WebSocketException
+lazy from yaml import YAMLError
+
 from steps.clients.kube import port_forward
 from steps.clients.kube.api import Object
 from steps.clients.kube.bodies import parse_status
@@ -108,8 +111,6 @@ class UserClient(Kube):
 
     def __init__(self, where: Address):
         """Load the kubeconfig without contacting the cluster."""
-        from yaml import YAMLError
-
         self.where = where
         file = str(where.kubeconfig) if where.kubeconfig else None
         hint = "start a platform with `tiphys up`, or use --kubeconfig"
@@ -216,8 +217,6 @@ class UserClient(Kube):
 
     def open_port_forward(self, pod: str, port: int) -> Any:
         """Return a WebSocket to a port of a pod. See `steps.clients.kube.port_forward`."""
-        from websocket import WebSocketBadStatusException, WebSocketException
-
         path = self.path("pods", safe(pod, "pod"), "portforward")
         try:
             return self._connection.open_websocket(f"{self.host}{path}?ports={port}", port_forward.PROTOCOL)

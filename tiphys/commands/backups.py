@@ -4,9 +4,11 @@ import json
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any
+from dataclasses import replace
+from typing import Any
 
 import click
+lazy import yaml
 
 from steps.clients.kube.errors import ApiError, NotFound
 from steps.core.errors import StepError
@@ -17,13 +19,39 @@ from tiphys.doctor.findings import terminal_width
 from tiphys.errors import ToolError
 from tiphys.runs.labelled_lines import fitted
 from tiphys.runs.printed import submit_command
-
-if TYPE_CHECKING:
-    from steps.backups.binlogs.archive.spans import Span
-    from steps.backups.catalog.model import Backup, Catalog
-    from steps.backups.catalog.retention import Decision
-    from steps.backups.mirror.location import Location
-    from steps.clients.s3.bucket import Bucket
+lazy from steps.backups.binlogs.archive.spans import Span
+lazy from steps.backups.catalog.earlier_clusters import earlier_cluster_advice, release_earlier
+lazy from steps.backups.catalog.idle_groups import release_group
+lazy from steps.backups.catalog.keep import keep_backup, release_backup
+lazy from steps.backups.catalog.leases import active_leases
+lazy from steps.backups.catalog.listing import read_catalog
+lazy from steps.backups.catalog.model import Backup, Catalog
+lazy from steps.backups.catalog.origin import cluster_of
+lazy from steps.backups.catalog.retention import Decision
+lazy from steps.backups.dump_format.layout import backup_prefix
+lazy from steps.backups.dump_format.manifest import MANIFEST, Manifest
+lazy from steps.backups.mirror.location import Location
+lazy from steps.clients.kube.installation import SETTING, fingerprint, installation_id, parse_id
+lazy from steps.clients.s3.bucket import Bucket
+lazy from steps.clients.s3.settings import CONFIG_MAP
+lazy from tiphys.binlogs.status import backup_spans, key_warnings, span_text, span_values
+lazy from tiphys.clients.declared import clusters_with_declared
+lazy from tiphys.fleet.recovery_times import estimate_lines, estimate_values, read_estimates
+lazy from tiphys.runs.backups import (
+    COLUMNS,
+    backup_rows,
+    base_lines,
+    decisions,
+    keep_lines,
+    namespace_lines,
+    omitted_lines,
+    page,
+    total_line,
+    unfinished_lines,
+    unreadable_lines,
+    values_of,
+)
+lazy from tiphys.runs.listing import table
 
 _output = click.option(
     "-o",
@@ -55,23 +83,7 @@ def list_backups(
     from_namespace: str | None = None,
 ) -> None:
     """List all backups, newest first, including unfinished ones."""
-    from steps.backups.catalog.origin import cluster_of
-    from tiphys.binlogs.status import span_text, span_values
     from tiphys.clients.location import location_of, open_location
-    from tiphys.fleet.recovery_times import estimate_lines, estimate_values, read_estimates
-    from tiphys.runs.backups import (
-        COLUMNS,
-        backup_rows,
-        base_lines,
-        keep_lines,
-        namespace_lines,
-        omitted_lines,
-        total_line,
-        unfinished_lines,
-        unreadable_lines,
-        values_of,
-    )
-    from tiphys.runs.listing import table
 
     location = location_of(cluster, from_bucket, from_namespace)
     with open_location(cluster, location, endpoint) as bucket:
@@ -162,12 +174,7 @@ def show_backup(
     The details include when it was taken, its tables, whether it was verified, and which retention rule keeps it. NAME
     can be `latest` if you also pass --cluster.
     """
-    from steps.backups.catalog.earlier_clusters import earlier_cluster_advice
-    from steps.backups.dump_format.layout import backup_prefix
-    from steps.backups.dump_format.manifest import MANIFEST, Manifest
-    from tiphys.binlogs.status import span_text, span_values
     from tiphys.clients.location import location_of, open_location
-    from tiphys.runs.backups import page, values_of
 
     location = location_of(cluster, from_bucket, from_namespace)
     with open_location(cluster, location, endpoint) as bucket:
@@ -210,8 +217,6 @@ def show_backup(
 @cluster_options
 def keep(cluster: UserClient, name: str, days: int, note: str | None, endpoint: str | None) -> None:
     """Keep backup NAME, whatever the retention rules say."""
-    from steps.backups.catalog.keep import keep_backup
-
     with _open_backup(cluster, name, endpoint) as (bucket, _, backup):
         current_note = backup.keep.note if backup.keep else ""
         request = keep_backup(bucket, name, backup.namespace, days, current_note if note is None else note)
@@ -229,9 +234,6 @@ def keep(cluster: UserClient, name: str, days: int, note: str | None, endpoint: 
 @cluster_options
 def release(cluster: UserClient, name: str, endpoint: str | None, group: bool = False) -> None:
     """Let the retention rules apply to backup NAME again."""
-    from steps.backups.catalog.earlier_clusters import release_earlier
-    from steps.backups.catalog.keep import release_backup
-
     with _open_backup(cluster, name, endpoint) as (bucket, catalog, backup):
         if group:
             _release_group(bucket, catalog, backup)
@@ -242,7 +244,6 @@ def release(cluster: UserClient, name: str, endpoint: str | None, group: bool = 
 
 
 def _release_group(bucket: Bucket, catalog: Catalog, backup: Backup) -> None:
-    from steps.backups.catalog.idle_groups import release_group
 
     if not (backup.is_released or release_group(bucket, catalog, backup)):
         raise ToolError(
@@ -270,9 +271,6 @@ def _open_backup(cluster: UserClient, name: str, endpoint: str | None) -> Iterat
 
 def _catalog(cluster: UserClient, bucket: Bucket, *, leftovers: bool) -> Catalog:
     """Return the catalog as the installation's steps see it."""
-    from dataclasses import replace
-
-    from steps.backups.catalog.listing import read_catalog
     from tiphys.clients.keyring import uses_key
 
     catalog = read_catalog(bucket, leftovers=leftovers, installation=_installation(cluster))
@@ -282,7 +280,6 @@ def _catalog(cluster: UserClient, bucket: Bucket, *, leftovers: bool) -> Catalog
 def _spans(cluster: UserClient, location: Location, bucket: Bucket, finished: list[Backup]) -> dict[str, Span]:
     """Return each backup's point-in-time recovery period. If the binlog archive is unreadable, only print a warning."""
     from steps.core.errors import StepError
-    from tiphys.binlogs.status import backup_spans, key_warnings
     from tiphys.clients.keyring import read_usable_keys
 
     keys = read_usable_keys(cluster)
@@ -297,9 +294,6 @@ def _spans(cluster: UserClient, location: Location, bucket: Bucket, finished: li
 
 def _installation(cluster: UserClient) -> str:
     """Return the installation ID that the steps use. A kubeconfig for a proxy has a different CA than the pods."""
-    from steps.clients.kube.installation import SETTING, fingerprint, installation_id, parse_id
-    from steps.clients.s3.settings import CONFIG_MAP
-
     with suppress(ToolError, ApiError):  # An invalid ID is an error.
         if fixed := parse_id(cluster.config_map(CONFIG_MAP).get(SETTING, "")):
             return fixed
@@ -310,10 +304,6 @@ def _installation(cluster: UserClient) -> str:
 
 
 def _decisions(cluster: UserClient, bucket: Bucket, catalog: Catalog, location: Location) -> dict[str, Decision]:
-    from steps.backups.catalog.leases import active_leases
-    from steps.backups.catalog.retention import Decision
-    from tiphys.clients.declared import clusters_with_declared
-    from tiphys.runs.backups import decisions
 
     if location.parameters:
         reasons = ("this namespace's prune-backups does not apply to it",)
@@ -341,8 +331,6 @@ def _print(document: Any, output: str) -> None:
     if output == "json":
         click.echo(json.dumps(document, indent=2))
     else:
-        import yaml
-
         click.echo(yaml.safe_dump(document, sort_keys=False, allow_unicode=True), nl=False)
 
 

@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -16,12 +16,30 @@ from tiphys.clients.user import UserClient
 from tiphys.commands.location import location_options
 from tiphys.commands.runs import cluster_options, endpoint_option
 from tiphys.errors import ToolError
-
-if TYPE_CHECKING:
-    from steps.backups.mirror.location import Location
-    from tiphys.binlogs.remedies import Remedy
-    from tiphys.binlogs.row_search import RowSearch
-    from tiphys.binlogs.summary import Change, Summary
+lazy from steps.backups.binlogs.values import parse_gtids
+lazy from steps.backups.catalog.listing import read_catalog
+lazy from steps.backups.key_policy import accept_unencrypted
+lazy from steps.backups.mirror.location import Location
+lazy from steps.backups.status.keys import limited_to_keys
+lazy from steps.clients.mysql.binlog.files import LIVE_HISTORY
+lazy from steps.clients.mysql.name_pattern import suggestion
+lazy from steps.core.errors import BadParameters
+lazy from tiphys.binlogs.columns import column_name
+lazy from tiphys.binlogs.filters import ChangeFilter, parse_kinds
+lazy from tiphys.binlogs.listing import list_document, list_lines, restore_lines
+lazy from tiphys.binlogs.live import LiveServer
+lazy from tiphys.binlogs.matches import Matches
+lazy from tiphys.binlogs.outcomes import Hits, Outcomes
+lazy from tiphys.binlogs.reading import HOW_TO_ARCHIVE, ArchiveReader, archived_clusters, no_archive, read_extents
+lazy from tiphys.binlogs.remedies import Remedy, archive_note, remedies, shell_word, submit_words
+lazy from tiphys.binlogs.row_search import RowSearch
+lazy from tiphys.binlogs.screening import screen_for
+lazy from tiphys.binlogs.shortlist import Shortlist
+lazy from tiphys.binlogs.showing import show_document, show_lines
+lazy from tiphys.binlogs.sources import open_sources
+lazy from tiphys.binlogs.status import as_stored, history_lines, history_values, key_warnings
+lazy from tiphys.binlogs.summary import Change, Summary
+lazy from tiphys.clients.location import location_of
 
 _json = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 _name = click.option(
@@ -72,7 +90,6 @@ def _filter_options(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _accept_unencrypted(context: click.Context, option: click.Parameter, value: str | None) -> None:
-    from steps.backups.key_policy import accept_unencrypted
 
     accept_unencrypted(value, "")
 
@@ -138,18 +155,6 @@ def list_transactions(
     command that undoes all matches. Exits with 1 if part of the archive is damaged, or if --key or --column cannot be
     compared with some rows.
     """
-    from steps.clients.mysql.binlog.files import LIVE_HISTORY
-    from tiphys.binlogs.filters import ChangeFilter, parse_kinds
-    from tiphys.binlogs.listing import list_document, list_lines, restore_lines
-    from tiphys.binlogs.live import LiveServer
-    from tiphys.binlogs.matches import Matches
-    from tiphys.binlogs.outcomes import Hits, Outcomes
-    from tiphys.binlogs.remedies import Remedy, archive_note, remedies, shell_word, submit_words
-    from tiphys.binlogs.screening import screen_for
-    from tiphys.binlogs.shortlist import Shortlist
-    from tiphys.binlogs.sources import open_sources
-    from tiphys.clients.location import location_of
-
     if (keys or columns or only_gtids) and not tables:
         option = "--key" if keys else "--column" if columns else "--gtids"
         raise click.UsageError(f"{option} needs a table. Add --table SCHEMA.TABLE.")
@@ -250,14 +255,6 @@ def show_transaction(
     An asterisk marks each column that an update changed. Column names come from the binary log, from a backup and
     the logged DDL, or from the live table. If they are unknown, the columns are shown as @1, @2 and so on.
     """
-    from steps.backups.binlogs.values import parse_gtids
-    from steps.core.errors import BadParameters
-    from tiphys.binlogs.live import LiveServer
-    from tiphys.binlogs.remedies import archive_note, remedies
-    from tiphys.binlogs.showing import show_document, show_lines
-    from tiphys.binlogs.sources import open_sources
-    from tiphys.clients.location import location_of
-
     try:
         gtids = parse_gtids("GTID", gtid)
     except BadParameters as error:
@@ -311,10 +308,6 @@ def show_status(
     If a cluster is deleted and recreated with the same name, its archive starts a new binlog history. The newest
     history is shown first.
     """
-    from steps.backups.catalog.listing import read_catalog
-    from steps.backups.status.keys import limited_to_keys
-    from tiphys.binlogs.reading import HOW_TO_ARCHIVE, archived_clusters, no_archive, read_extents
-    from tiphys.binlogs.status import as_stored, history_lines, history_values, key_warnings
     from tiphys.clients.keyring import read_usable_keys
     from tiphys.clients.location import location_of, open_location
 
@@ -368,7 +361,6 @@ def export_files(
     Archive files are exported whole, so they may extend beyond the period. The exported files are not encrypted, and
     they contain row values and password hashes. Damaged files are skipped, and the exit code is then 1.
     """
-    from tiphys.binlogs.reading import ArchiveReader
     from tiphys.clients.location import location_of, open_location
 
     location = location_of(cluster, from_bucket, from_namespace)
@@ -390,8 +382,6 @@ def export_files(
 def _row_search(
     tables: Sequence[str], kinds: Sequence[str], keys: Sequence[str], limit: int, columns: Sequence[str] = ()
 ) -> RowSearch:
-    from tiphys.binlogs.filters import ChangeFilter, parse_kinds
-    from tiphys.binlogs.row_search import RowSearch
 
     for table in tables:
         if "." not in table.strip("."):
@@ -410,8 +400,6 @@ def _hits(summary: Summary, rows: RowSearch) -> set[Change]:
 
 
 def _require_columns(rows: RowSearch) -> None:
-    from steps.clients.mysql.name_pattern import suggestion
-    from tiphys.binlogs.columns import column_name
 
     unknown = [name for name in map(column_name, rows.columns) if name not in rows.found_columns]
     if unknown and rows.found_columns and not rows.unchecked:

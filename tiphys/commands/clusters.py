@@ -11,6 +11,8 @@ from tiphys.clients.user import UserClient
 from tiphys.commands import completion
 from tiphys.commands.runs import cluster_options, endpoint_option
 from tiphys.errors import ToolError
+lazy from steps.core.text import wrapped
+lazy from tiphys.fleet.survey import survey
 
 
 @click.command()
@@ -29,8 +31,6 @@ def clusters(
 
     With NAME, show the members of that cluster, what protects it, and how to turn on what is off.
     """
-    from steps.core.text import wrapped
-    from tiphys.fleet.survey import survey
     from tiphys.fleet.table import lines
 
     now = datetime.now(UTC)
@@ -59,7 +59,6 @@ def clusters(
 
 def _show_one(cluster: UserClient, name: str, endpoint: str | None, now: datetime, *, as_json: bool) -> None:
     from tiphys.fleet.details import lines, read_details
-    from tiphys.fleet.survey import survey
 
     rows, _ = survey(cluster, now, endpoint=endpoint, only=name)
     if not rows:

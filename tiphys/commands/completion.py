@@ -6,6 +6,7 @@ import click
 
 from steps.core.errors import StepError
 from tiphys.clients.user import UserClient, address, is_internal
+lazy from tiphys.argo.rules import rules_by_parameter
 
 Completion = Callable[[click.Context, click.Parameter, str], list[str]]
 
@@ -31,7 +32,6 @@ def _clusters(cluster: UserClient, *_: object) -> list[str]:
 
 
 def _parameters(cluster: UserClient, context: click.Context, typed: str) -> list[str]:
-    from tiphys.argo.rules import rules_by_parameter
 
     # Click has not assigned the arguments yet if the command line ends with an option that lacks its value.
     runbook = context.params.get("template") or next(iter(context.args), "")

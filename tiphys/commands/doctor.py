@@ -5,7 +5,8 @@ import sys
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
-from typing import IO, TYPE_CHECKING
+from itertools import chain
+from typing import IO
 
 import click
 
@@ -16,13 +17,25 @@ from tiphys.commands.install_options import (
     part_options,
     s3_options,
 )
-
-if TYPE_CHECKING:
-    from tiphys.clients.objects import ObjectClient
-    from tiphys.doctor.findings import Finding
-    from tiphys.install.credentials import S3
-    from tiphys.install.pack import InstallOptions
-    from tiphys.install.selection import Parts
+lazy from tiphys.clients.objects import ObjectClient
+lazy from tiphys.doctor import (
+    check_argo,
+    check_bucket,
+    check_delegation,
+    check_notifications,
+    check_parts,
+    check_quota,
+    check_reports,
+    check_step_image,
+    check_upgrade,
+    findings,
+)
+lazy from tiphys.doctor import run as checks
+lazy from tiphys.doctor.findings import Finding
+lazy from tiphys.install import pack, selection
+lazy from tiphys.install.credentials import S3
+lazy from tiphys.install.pack import InstallOptions
+lazy from tiphys.install.selection import Parts
 
 
 @click.command()
@@ -71,9 +84,6 @@ def doctor(
 
     Exit codes: 0 no problems, 30 warnings, 31 errors.
     """
-    from tiphys.doctor import findings
-    from tiphys.install import pack, selection
-
     s3 = parse_s3_options(s3_bucket, s3_endpoint, s3_region, s3_ca, s3_keys)
     requested = pack.InstallOptions(overlays, step_image=step_image, pull_secret=pull_secret, instance_id=instance_id)
     parts = selection.Parts(events, node_permissions, events_namespace, kit)
@@ -96,20 +106,6 @@ def _examine(
     kube: ObjectClient, requested: InstallOptions, parts: Parts, s3: S3 | None, *, skip_image: bool
 ) -> Iterator[Finding]:
     """Check the existing installation, or the one that an install with these options would create."""
-    from itertools import chain
-
-    from tiphys.doctor import (
-        check_argo,
-        check_bucket,
-        check_delegation,
-        check_notifications,
-        check_parts,
-        check_quota,
-        check_reports,
-        check_step_image,
-        check_upgrade,
-    )
-    from tiphys.doctor import run as checks
     from tiphys.install import existing, instance, pack, plan, selection
 
     found = existing.read(kube)

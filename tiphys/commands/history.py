@@ -8,6 +8,7 @@ import click
 from tiphys.clients.user import UserClient
 from tiphys.commands.runs import cluster_options, endpoint_option
 from tiphys.errors import ToolError
+lazy from tiphys.runs.history import history_lines, read_history
 
 
 @click.command()
@@ -22,8 +23,6 @@ def history(cluster: UserClient, only: str | None, limit: int, output: str | Non
     A name is enforced if the admission policy checked it, and otherwise only claimed. If the bucket or a record cannot
     be read, the command lists the rest and exits with 1.
     """
-    from tiphys.runs.history import history_lines, read_history
-
     entries, problems = read_history(cluster, only or None, limit, endpoint)
     if output == "json":
         click.echo(json.dumps([{**asdict(record), "stored": is_stored} for record, is_stored in entries], indent=2))

@@ -12,6 +12,11 @@ from tiphys.argo.arguments import workflow
 from tiphys.clients.user import UserClient
 from tiphys.commands.runs import checked_values, cluster_options, endpoint_option, wait
 from tiphys.errors import ToolError
+lazy from steps.core.parameters import as_text
+lazy from steps.sql_import.stored_file import upload_file
+lazy from tiphys.clients.keyring import keyring_for_upload
+lazy from tiphys.clients.s3 import bucket_of
+lazy from tiphys.runs.sql_file import sql_text
 
 TEMPLATE = "import-sql"
 
@@ -50,12 +55,6 @@ def import_command(
     time_zone: str | None = None,
 ) -> None:
     """Load the SQL file FILE into a cluster. It may be compressed with gzip, zstd or zip."""
-    from steps.core.parameters import as_text
-    from steps.sql_import.stored_file import upload_file
-    from tiphys.clients.keyring import keyring_for_upload
-    from tiphys.clients.s3 import bucket_of
-    from tiphys.runs.sql_file import sql_text
-
     if not file.is_file():
         raise ToolError(f"{file} is not a regular file, so it cannot be read twice. Save the dump to a file first")
     values = {"cluster": name, "schema": schema, "replace": replace, "invisible-key": invisible_key}

@@ -3,8 +3,9 @@
 import itertools
 import sys
 import time
+from contextlib import contextmanager
 from functools import partial
-from typing import IO, TYPE_CHECKING, Any
+from typing import IO, Any
 
 import click
 
@@ -20,15 +21,31 @@ from tiphys.commands.install_options import (
 )
 from tiphys.errors import ToolError
 from tiphys.runs.wrapping import fitted
-
-if TYPE_CHECKING:
-    from tiphys.clients.objects import ObjectClient
-    from tiphys.doctor.findings import Finding
-    from tiphys.install.credentials import S3
-    from tiphys.install.existing import Existing
-    from tiphys.install.plan import Plan
-    from tiphys.install.ready import Troubles
-    from tiphys.install.selection import Selection
+lazy from steps.clients.s3.gateway import NAME
+lazy from tiphys.clients.objects import ObjectClient
+lazy from tiphys.doctor import check_step_image, check_upgrade
+lazy from tiphys.doctor.check_parts import repository
+lazy from tiphys.doctor.findings import ERROR, OK, Finding, terminal_width
+lazy from tiphys.install import (
+    apply,
+    applyset,
+    existing,
+    next_steps,
+    node_permissions,
+    pack,
+    parts,
+    plan,
+    ready,
+    volume_owner,
+)
+lazy from tiphys.install.backup_volume import resolve, restart_for_new_keys
+lazy from tiphys.install.bus import needs_default_class
+lazy from tiphys.install.credentials import S3
+lazy from tiphys.install.diff import lines
+lazy from tiphys.install.existing import Existing
+lazy from tiphys.install.plan import CHANGE, CREATE, DELETE, KEEP, Plan
+lazy from tiphys.install.ready import Troubles
+lazy from tiphys.install.selection import Selection
 
 WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
 """Names of the `tiphys doctor` checks that must pass for the installed objects to become ready."""
@@ -156,7 +173,6 @@ def install(  # noqa: C901
         report_encryption,
         selection,
     )
-    from tiphys.install.backup_volume import resolve, restart_for_new_keys
 
     refuse_local(kube)
     if only_node_permissions:
@@ -283,8 +299,6 @@ def _require_image(selected: Selection) -> None:
 
 def _grant(kube: ObjectClient, *, dry_run: bool, diff: bool, force: bool) -> None:
     """Apply only the namespace's node permissions."""
-    from tiphys.install import apply, applyset, existing, node_permissions, pack, parts, plan
-
     found = existing.read(kube)
     if not found.grant.is_visible or not node_permissions.may_manage(kube):
         raise ToolError("only a cluster administrator can grant node permissions; ask one to run this command")
@@ -308,8 +322,6 @@ def _grant(kube: ObjectClient, *, dry_run: bool, diff: bool, force: bool) -> Non
 
 def _announce_node_permissions(install_plan: Plan, namespace: str) -> None:
     """Explain the node permissions if the plan grants them."""
-    from tiphys.install import node_permissions, parts, plan
-
     if any(parts.part_of(change.wanted) == parts.NODES for change in install_plan.by(plan.CREATE)):
         click.echo(f"This install grants cluster-wide rights on nodes to namespace {namespace}.", err=True)
         click.echo(
@@ -329,7 +341,6 @@ def _check_conflicts(install_plan: Plan, *, allowed: bool) -> None:
 
 
 def _preview(install_plan: Plan, *, diff: bool) -> None:
-    from tiphys.install.diff import lines
 
     for line in lines(install_plan.changes) if diff else map(_describe_change, install_plan.changes):
         click.echo(line)
@@ -337,16 +348,12 @@ def _preview(install_plan: Plan, *, diff: bool) -> None:
 
 
 def _print_finding(finding: Finding) -> None:
-    from tiphys.doctor.findings import terminal_width
 
     click.echo("\n".join(finding.lines(terminal_width(sys.stderr))), err=True)
 
 
 def _check_image(kube: ObjectClient, objects: list[dict[str, Any]], outcome: str, hint: str) -> None:
     """Start a pod from the step image, and raise ToolError if that fails."""
-    from tiphys.doctor import check_step_image
-    from tiphys.doctor.findings import ERROR
-
     if image := check_step_image.of(objects):
         click.echo(f"checking  {image.name}")
         finding = check_step_image.check(kube, image)
@@ -363,11 +370,7 @@ def _check_cluster(
     Raises:
         ToolError: The install would fail, or would wait for something that cannot become ready.
     """
-    from tiphys.doctor import check_upgrade
-    from tiphys.doctor.check_parts import repository
-    from tiphys.doctor.findings import ERROR, OK
     from tiphys.doctor.run import examine
-    from tiphys.install.bus import needs_default_class
 
     results = [*examine(kube, objects, s3), *(() if s3 else repository(kube, objects))]
     results += check_upgrade.check(kube, found, objects)
@@ -401,7 +404,6 @@ def _print_action(action: str, name: str) -> None:
 
 
 def _describe_plan(install_plan: Plan, suffix: str) -> str:
-    from tiphys.install.plan import CHANGE, CREATE, DELETE, KEEP
 
     counts = ", ".join(f"{len(install_plan.by(action))}{suffix} {action}" for action in (CREATE, CHANGE, KEEP, DELETE))
     return f"{len(install_plan.changes)} objects: {counts}"
@@ -409,7 +411,6 @@ def _describe_plan(install_plan: Plan, suffix: str) -> str:
 
 def progress_bar(title: str, total: int) -> Any:
     """Return a context manager that yields a function for showing progress on a terminal."""
-    from contextlib import contextmanager
 
     @contextmanager
     def manager() -> Any:
@@ -441,9 +442,6 @@ def _wait(
     Raises:
         ToolError: Some objects are not ready within `seconds`.
     """
-    from steps.clients.s3.gateway import NAME
-    from tiphys.install import ready, volume_owner
-
     started_at, denied = time.monotonic(), None
     waiting: dict[str, str] = {}
     report = None if lists_objects else partial(_show_readiness, ready.Troubles())
@@ -487,7 +485,6 @@ def _print_waiting(reasons: dict[str, str]) -> None:
 
 
 def _print_next_steps(kube: ObjectClient, selected: Selection, objects: list[dict[str, Any]], is_new: bool) -> None:
-    from tiphys.install import next_steps
 
     clusters = next_steps.find_clusters(kube)
     lines = (

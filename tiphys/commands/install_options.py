@@ -1,19 +1,22 @@
 """The options that `install`, `uninstall` and `doctor` share."""
 
+import functools
 import json
 import os
 import sys
 from collections.abc import Callable
-from typing import IO, TYPE_CHECKING, Any
+from typing import IO, Any
 
 import click
+lazy import yaml
 
 from tiphys.clients.user import address, safe
 from tiphys.kubeconfig_options import kubeconfig_options
 from tiphys.local.process.settings import NAMESPACE
-
-if TYPE_CHECKING:
-    from tiphys.install.credentials import S3
+lazy from steps.core.yaml_mistakes import yaml_mistake
+lazy from tiphys.clients.objects import ObjectClient
+lazy from tiphys.install import credentials, pod_values, schema
+lazy from tiphys.install.credentials import S3
 
 
 def installation_options(function: Callable[..., Any], default: str | None = NAMESPACE) -> Callable[..., Any]:
@@ -22,7 +25,6 @@ def installation_options(function: Callable[..., Any], default: str | None = NAM
     Args:
         default: The default namespace, or None for that of the kubeconfig's context.
     """
-    import functools
 
     @kubeconfig_options
     @click.option(
@@ -36,7 +38,6 @@ def installation_options(function: Callable[..., Any], default: str | None = NAM
     def command(
         *args: Any, kubeconfig: str | None, namespace: str | None, context: str | None = None, **kwargs: Any
     ) -> Any:
-        from tiphys.clients.objects import ObjectClient
 
         if namespace is not None:
             safe(namespace, "namespace")
@@ -96,11 +97,6 @@ instance_option = click.option(
 
 def parse_values(file: IO[str] | None) -> str:
     """Return the content of the file of `--values` as JSON, or "" if the option was omitted."""
-    import yaml
-
-    from steps.core.yaml_mistakes import yaml_mistake
-    from tiphys.install import pod_values, schema
-
     if file is None:
         return ""
     try:
@@ -142,8 +138,6 @@ def s3_options(function: Callable[..., Any]) -> Callable[..., Any]:
 
 def parse_s3_options(bucket: str, endpoint: str, region: str, ca: IO[str] | None, keys: str) -> S3 | None:
     """Return the S3 settings from the command-line options, or None if no bucket is given."""
-    from tiphys.install import credentials
-
     if not bucket:
         if endpoint or region or ca:
             raise click.UsageError("--s3-endpoint, --s3-region and --s3-ca need --s3-bucket")

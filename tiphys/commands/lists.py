@@ -9,6 +9,8 @@ import click
 from tiphys.clients.user import UserClient
 from tiphys.commands import completion
 from tiphys.commands.runs import cluster_options
+lazy from tiphys.runs.listing import parameter_rows, run_rows, table, template_list, template_page, template_rows
+lazy from tiphys.runs.waits import read_waits
 
 _json = click.option("-o", "output", type=click.Choice(["json"]), help="Print JSON.")
 
@@ -19,8 +21,6 @@ _json = click.option("-o", "output", type=click.Choice(["json"]), help="Print JS
 @cluster_options
 def templates(cluster: UserClient, name: str | None, output: str | None) -> None:
     """List all runbooks, or show the parameters of runbook NAME."""
-    from tiphys.runs.listing import parameter_rows, template_list, template_page, template_rows
-
     if name is not None:
         template = cluster.template(name)
         if output == "json":
@@ -50,9 +50,6 @@ runbooks.name = "runbooks"
 @cluster_options
 def runs(cluster: UserClient, limit: int, output: str | None) -> None:
     """List the newest runs, with phase, age and verdict."""
-    from tiphys.runs.listing import run_rows, table
-    from tiphys.runs.waits import read_waits
-
     workflows = cluster.all("workflows")
     rows = run_rows(workflows, limit, waits=read_waits(cluster, workflows))
     if output == "json":

@@ -6,6 +6,12 @@ import click
 
 from tiphys.clients.user import UserClient
 from tiphys.commands.runs import cluster_options
+lazy from steps.clients.kube.workflows import instance_labels, is_over, outputs_of, phase_of
+lazy from steps.cluster.model.labels import TRIGGER_LABEL
+lazy from steps.core.polling import poll
+lazy from steps.orchestration.notify.run import TEST_TEMPLATE, Run
+lazy from tiphys.argo.arguments import workflow
+lazy from tiphys.errors import ToolError
 
 
 @click.group()
@@ -24,13 +30,6 @@ def test(cluster: UserClient, timeout: float) -> None:
     The message is sent from a pod in the cluster with the Secret tiphys-notify, as real messages are. The command
     prints one line per destination, and exits with 1 if one of them failed.
     """
-    from steps.clients.kube.workflows import instance_labels, is_over, outputs_of, phase_of
-    from steps.cluster.model.labels import TRIGGER_LABEL
-    from steps.core.polling import poll
-    from steps.orchestration.notify.run import TEST_TEMPLATE, Run
-    from tiphys.argo.arguments import workflow
-    from tiphys.errors import ToolError
-
     labels = {TRIGGER_LABEL: "submit", **instance_labels(cluster.template(TEST_TEMPLATE))}
     run = cluster.create_workflow(workflow(TEST_TEMPLATE, {}, name=None, labels=labels))
     name = run["metadata"]["name"]

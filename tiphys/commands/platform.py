@@ -11,10 +11,22 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import click
+lazy from rich.console import Console
 
 from steps.core.polling import poll
 from tiphys.local.process.pace import PACES
 from tiphys.local.process.settings import Settings, default_home
+lazy from tiphys.local.platform import startup
+lazy from tiphys.local.platform.free_addresses import mysql_port_conflict, with_free_ports
+lazy from tiphys.local.platform.live import LiveList
+lazy from tiphys.local.platform.parts import PARTS
+lazy from tiphys.local.platform.readiness import Readiness
+lazy from tiphys.local.platform.record import LOST_AND_FOUND, STAMP, Record, is_up, other_files
+lazy from tiphys.local.platform.shutdown import end_everything
+lazy from tiphys.local.platform.status import active_runs, gather, page_lines
+lazy from tiphys.local.process.files import locked
+lazy from tiphys.local.process.processes import end, is_alive, of_platform, read, send
+lazy from tiphys.local.s3.state import State
 
 DOWN_SECONDS = 90.0
 DOWN_TRIES = 3
@@ -49,13 +61,6 @@ def up(
 
     If it is already running, apply the current manifests. Options are saved for the next `tiphys up`.
     """
-    from tiphys.local.platform import startup
-    from tiphys.local.platform.free_addresses import with_free_ports
-    from tiphys.local.platform.live import LiveList
-    from tiphys.local.platform.parts import PARTS
-    from tiphys.local.platform.record import is_up
-    from tiphys.local.process.files import locked
-
     home = default_home()
     _make_home(home)
     with locked(home / "run" / "up.lock"):
@@ -94,8 +99,6 @@ def _make_home(home: Path) -> None:
 
 
 def _print_next_steps(settings: Settings, was_up: bool, applied: str) -> None:
-    from tiphys.local.platform.free_addresses import mysql_port_conflict
-    from tiphys.local.s3.state import State
 
     click.echo(f"\nThe platform in {settings.home} {'was already up' if was_up else 'is up'}.\n{applied}.")
     click.echo(f"S3: {State.load(settings.home).note}.")
@@ -138,13 +141,6 @@ def down(purge: bool) -> None:
 
     Its files are kept, so `tiphys up` starts the same clusters again. To delete them, add --purge.
     """
-    from tiphys.local.platform.live import LiveList
-    from tiphys.local.platform.readiness import Readiness
-    from tiphys.local.platform.record import is_up, other_files
-    from tiphys.local.platform.shutdown import end_everything
-    from tiphys.local.platform.status import active_runs
-    from tiphys.local.process.processes import end, of_platform
-
     home = default_home()
     if not is_up(home) and not of_platform(home):
         click.echo(f"The platform in {home} is already down.")
@@ -184,11 +180,6 @@ def _explain_interrupt() -> Iterator[None]:
 
 def _end_supervisor(home: Path, live: object) -> None:
     """Ask the supervisor to stop the platform, and show the progress."""
-    from tiphys.local.platform.live import LiveList
-    from tiphys.local.platform.readiness import Readiness
-    from tiphys.local.platform.record import Record, is_up
-    from tiphys.local.process.processes import is_alive, read, send
-
     assert isinstance(live, LiveList)
     supervisor = read(Record.load(home).pid)
     if supervisor:
@@ -203,8 +194,6 @@ def _end_supervisor(home: Path, live: object) -> None:
 
 def _purge(home: Path) -> None:
     """Delete the platform's folder. If it is a symlink or a mount point, delete only its contents."""
-    from tiphys.local.platform.record import LOST_AND_FOUND, STAMP, other_files
-
     if not home.exists():
         return
     if others := other_files(home):
@@ -238,14 +227,10 @@ def status(as_json: bool, output: str | None) -> None:
 
     Exit codes: 0 healthy, 1 a component is failing, 3 the platform is stopped.
     """
-    from tiphys.local.platform.status import gather, page_lines
-
     status_report = asyncio.run(gather(Settings.load(default_home())))
     if as_json or output == "json":
         click.echo(json.dumps(status_report, indent=2))
     else:
-        from rich.console import Console
-
         click.echo("\n".join(page_lines(status_report, Console(soft_wrap=True))), color=True)
     if not status_report["up"]:
         raise SystemExit(3)

@@ -5,6 +5,7 @@ from pathlib import Path
 import click
 
 import tiphys
+lazy from tiphys.rendering import Rendering, not_honoured
 
 
 @click.command()
@@ -21,8 +22,6 @@ def render(only_check: bool, out: Path) -> None:
     The command also checks that the local platform supports every field. To install the manifests by hand, run `kubectl
     apply -k manifests/base`.
     """
-    from tiphys.rendering import Rendering, not_honoured
-
     try:
         rendering = Rendering.of_project(out / "base")
     except ValueError as error:

@@ -1,5 +1,6 @@
 """``tiphys submit, trigger, wait, resume, stop, terminate, logs, report``: start runs and follow them."""
 
+import functools
 import json
 import re
 import secrets
@@ -7,7 +8,9 @@ import sys
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import shutil
+lazy import webbrowser
 
 import click
 
@@ -26,9 +29,19 @@ from tiphys.errors import ToolError
 from tiphys.kubeconfig_options import kubeconfig_options
 from tiphys.runs import keys
 from tiphys.runs.wrapping import fitted
-
-if TYPE_CHECKING:
-    from steps.core.parameters import Parameter
+lazy from steps.cluster.model.origin import origin_of
+lazy from steps.core.parameters import Parameter
+lazy from steps.orchestration.stuck.lost import confirm_and_remove, read_lost_steps
+lazy from tiphys.argo.rules import rules_by_parameter
+lazy from tiphys.clients.secret_names import secret_name
+lazy from tiphys.runs.following import EscapingConsole, follow, summary
+lazy from tiphys.runs.log_lines import readable
+lazy from tiphys.runs.logs import follow_logs, print_logs
+lazy from tiphys.runs.reports import artifacts, written
+lazy from tiphys.runs.results import result
+lazy from tiphys.runs.sentences import result_sentence
+lazy from tiphys.runs.undelivered import require_no_letter
+lazy from tiphys.runs.webhook import post, read_token
 
 TOKEN_SECRET = "tiphys-webhook"
 KEY = re.compile(r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?")
@@ -41,7 +54,6 @@ endpoint_option = click.option(
 
 def cluster_options(function: Callable[..., Any]) -> Callable[..., Any]:
     """Add the options that select a Kubernetes cluster, and pass the command a `cluster` argument."""
-    import functools
 
     @kubeconfig_options
     @click.option("-n", "--namespace", help="Namespace in which Tiphys is installed. [default: from the kubeconfig]")
@@ -162,8 +174,6 @@ def trigger(
     verbose: bool = False,
 ) -> None:
     """Start a run of RUNBOOK through its webhook, as a monitoring system would."""
-    from tiphys.runs.webhook import post
-
     template, values, rules = _check_parameters(cluster, template, _with_cluster(pairs, mysql_cluster))
     url = _local_webhook_url(cluster) if url is None else url
     key = None if key is None else _checked_key(key)
@@ -242,8 +252,6 @@ def token(cluster: UserClient, scope: str | None = None) -> None:
 
 
 def _webhook_token(cluster: UserClient, scope: str | None) -> str:
-    from tiphys.clients.secret_names import secret_name
-    from tiphys.runs.webhook import read_token
 
     return read_token(cluster, secret_name(cluster, TOKEN_SECRET), scope)
 
@@ -294,8 +302,6 @@ def terminate(cluster: UserClient, name: str) -> None:
 
 def _remove_lost_steps(cluster: UserClient, name: str) -> None:
     """Delete the run's pods on lost nodes, which Argo's signal cannot reach."""
-    from steps.orchestration.stuck.lost import confirm_and_remove, read_lost_steps
-
     suspects = []
     try:
         suspects = [step for step in read_lost_steps(cluster) if step.run == name]
@@ -316,8 +322,6 @@ def _remove_lost_steps(cluster: UserClient, name: str) -> None:
 @cluster_options
 def logs(cluster: UserClient, name: str, following: bool, step: str | None, raw: bool) -> None:
     """Show the logs of run NAME."""
-    from tiphys.runs.log_lines import readable
-    from tiphys.runs.logs import follow_logs, print_logs
 
     def write(step_name: str, line: str) -> None:
         label = "" if raw else f"{click.style(escape_controls(step_name), fg='cyan')} "
@@ -348,10 +352,6 @@ def report(
     endpoint: str | None = None,
 ) -> None:
     """Download the report of run NAME."""
-    import shutil
-
-    from tiphys.runs.reports import written
-
     name = keys.resolve_name(cluster, name)
     run, files = _download_report(cluster, name, out or Path("out") / name, endpoint)
     paths = {path.name: path for path in files}
@@ -371,8 +371,6 @@ def report(
     for path in [page, *(path for path in paths.values() if path.suffix != ".html")]:
         click.echo(path)
     if show:
-        import webbrowser
-
         webbrowser.open(page.absolute().as_uri())
 
 
@@ -449,8 +447,6 @@ def _check_parameters(
     cluster: UserClient, template: str | None, pairs: Iterable[str], schedule: Object | None = None
 ) -> tuple[str, dict[str, str], dict[str, Parameter]]:
     """Validate the parameters, and return the template name, the parameter values and their validation rules."""
-    from tiphys.argo.rules import rules_by_parameter
-
     values = _parse_parameters(pairs)
     if template is None:
         names = sorted(item["metadata"]["name"] for item in cluster.all("workflowtemplates") if not is_internal(item))
@@ -496,9 +492,6 @@ def _follow(
     check: Callable[[Object], None] | None = None,
 ) -> None:
     """Follow a run until it ends, print the run or its outputs, and exit with a code that reflects its result."""
-    from tiphys.runs.following import follow
-    from tiphys.runs.reports import artifacts
-
     target = f"{name} -n {cluster.namespace}"
     try:
         run = follow(cluster, name, timeout=timeout, appear=appear, verbose=verbose, check=check)
@@ -522,10 +515,6 @@ def _follow(
 
 
 def _print_summary(run: Object, leave_out: Sequence[str] = (), verbose: bool = True) -> None:
-    from steps.cluster.model.origin import origin_of
-    from tiphys.runs.following import EscapingConsole, summary
-    from tiphys.runs.results import result
-    from tiphys.runs.sentences import result_sentence
 
     console = EscapingConsole(file=unescaped(sys.stdout), soft_wrap=True, highlight=False)
     for text in fitted(origin_of(run), indent=0):
@@ -542,7 +531,6 @@ def _print_summary(run: Object, leave_out: Sequence[str] = (), verbose: bool = T
 def _wait_for_creation(cluster: UserClient, name: str, seconds: float = 30.0) -> Object:
     """Wait until an accepted webhook call has created its run, and return the run."""
     from tiphys.runs.following import LETTER_SECONDS, POLL_SECONDS
-    from tiphys.runs.undelivered import require_no_letter
 
     for elapsed in poll(seconds, interval=POLL_SECONDS):
         with suppress(NotFound, Unreachable):

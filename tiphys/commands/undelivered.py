@@ -6,6 +6,8 @@ import click
 
 from tiphys.clients.user import UserClient
 from tiphys.commands.runs import cluster_options
+lazy from tiphys.runs.undelivered import as_json, dead_letters, dropped, lines
+lazy from tiphys.runs.undelivered import forget as remove
 
 PART_OF = "app.kubernetes.io/part-of=tiphys"
 """Label on every object that Tiphys installs."""
@@ -21,9 +23,6 @@ def undelivered(cluster: UserClient, forget: tuple[str, ...], output: str | None
     An invalid event is shown with the reason for its rejection. A valid one is shown with the command that starts its
     run. It has expired, its key was in use, or the run could not be created, as with a full quota. None is retried.
     """
-    from tiphys.runs.undelivered import as_json, dead_letters, dropped, lines
-    from tiphys.runs.undelivered import forget as remove
-
     letters = dead_letters(cluster)
     count = dropped(cluster, reset=forget == ("all",))
     if forget:

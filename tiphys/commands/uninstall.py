@@ -1,7 +1,6 @@
 """``tiphys uninstall``: remove what `tiphys install` created."""
 
 import sys
-from typing import TYPE_CHECKING
 
 import click
 
@@ -9,9 +8,8 @@ from steps.core.terminal import unescaped
 from tiphys.commands.install import refuse_local
 from tiphys.commands.install_options import installation_options, refuse_other_options
 from tiphys.errors import ToolError
-
-if TYPE_CHECKING:
-    from tiphys.clients.objects import ObjectClient
+lazy from tiphys.clients.objects import ObjectClient, display_name
+lazy from tiphys.install import node_permissions, remove
 
 CLEAR = "\r\033[K"
 
@@ -42,9 +40,6 @@ def uninstall(  # noqa: C901
     The namespace, MySQL clusters and their data, backups, the backup key and reports are kept. Finished runs are also
     kept, except for scheduled ones.
     """
-    from tiphys.clients.objects import display_name
-    from tiphys.install import remove
-
     refuse_local(kube)
     if only_node_permissions:
         refuse_other_options("dry_run", "yes", "force")
@@ -83,8 +78,6 @@ def uninstall(  # noqa: C901
 
 
 def _revoke(kube: ObjectClient, *, dry_run: bool, force: bool) -> None:
-    from tiphys.clients.objects import display_name
-    from tiphys.install import node_permissions, remove
 
     grant = node_permissions.find(kube)
     if not grant.is_visible or not node_permissions.may_manage(kube):

@@ -11,6 +11,8 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import Any, NamedTuple
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.columns import Column, as_text
 from steps.backups.dump_format.json_outline import outline_sql
 from steps.backups.dump_format.json_types import CODES, json_columns
@@ -233,8 +235,6 @@ def checksum_again(connections: Sequence[Connection], tables: Sequence[TableChec
 
 def _try(found: TableChecksums, read: Callable[..., Checksum | None], *arguments: Any) -> Checksum | None:
     """Call `read`. If it fails for a reason specific to one table, record the error and return None."""
-    import mysql.connector
-
     try:
         return read(*arguments)
     except (mysql.connector.Error, UnhashableRow) as error:

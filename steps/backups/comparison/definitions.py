@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import groupby
 
+lazy import mysql.connector
+
 from steps.backups.dump_format import ddl_writer
 from steps.backups.dump_format.ddl_reader import CREATE_SCHEMA, Statement, statements
 from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan
@@ -74,8 +76,6 @@ def show_definition(
     connection: Connection, schema: str, kind: str, name: str, *, invisible_key: bool
 ) -> list[Statement]:
     """Return an object's SQL as the server reports it, or an empty list if the object does not exist."""
-    import mysql.connector
-
     try:
         match kind:
             case "schema":

@@ -9,6 +9,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+lazy from lupa.luajit21 import LuaError
+
 from steps.clients.mysql.connection import Connection
 from steps.core.errors import StepError
 from steps.core.lua import run_lua
@@ -73,8 +75,6 @@ class ResultSetReader:
 
     def feed(self, count: int) -> None:
         """Parse `count` bytes that were just read into `room`. Raise StepError if they are not valid row packets."""
-        from lupa.luajit21 import LuaError
-
         total = self._unparsed + count
         try:
             used, self.length, rows, self.ended = self._feed(self._in_address, total, self._out_address, self.length)

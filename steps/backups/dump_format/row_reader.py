@@ -7,6 +7,8 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.columns import Column
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.result_set import PLAIN, Block, read_blocks
@@ -89,8 +91,6 @@ def read_rows(connection: Connection, source: TableSource, keys: KeyRange, limit
 
 def set_up_session(connection: Connection) -> None:
     """Run `SESSION_SQL`. An account without SESSION_VARIABLES_ADMIN keeps the server's max_error_count."""
-    import mysql.connector
-
     try:
         query(connection, SESSION_SQL)
     except mysql.connector.Error as error:

@@ -9,6 +9,9 @@ import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+lazy import mysql.connector
+lazy from mysql.connector import errorcode
+
 from steps.backups.dump_format.columns import TEXT_TYPES
 from steps.backups.dump_format.ddl_reader import create_table
 from steps.clients.mysql.connection import QUOTED_NAME, Connection, query, quoted, refuses_statement, unquoted
@@ -130,8 +133,6 @@ def differing_columns(
 
 
 def _differs(connection: Connection, schema: str, table: str, columns: Sequence[ZonedColumn], zone: str) -> bool:
-    import mysql.connector
-    from mysql.connector import errorcode
 
     where = " OR ".join(column.differs_sql for column in columns)
     hint = f"/*+ MAX_EXECUTION_TIME({LOOK_SECONDS * 1000}) */"

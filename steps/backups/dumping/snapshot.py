@@ -24,6 +24,8 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Any, NamedTuple
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.row_reader import set_up_session
 from steps.backups.dumping.applier_hold import ApplierHold, applier_hold_at, next_gtid
 from steps.backups.dumping.watchdog import SnapshotLost, mark_sessions, watch_snapshot
@@ -365,8 +367,6 @@ def begin_at_gtids(reader: Connection, *, exact: bool) -> GtidSet | None:
 
 def _begin_and_find_position(worker: Connection, status_sql: str, *, exact: bool) -> LogStatus | None:
     """Start a snapshot with `begin_at_gtids`. Its position is that of the first logged transaction that it lacks."""
-    import mysql.connector
-
     start = _parse_status(query(worker, status_sql)[0])
     gtids = begin_at_gtids(worker, exact=exact)
     if gtids is None:
@@ -429,8 +429,6 @@ def lock_instance(control: Connection, timeout: float, what: str) -> None:
     Raises:
         ServerBusy: DDL blocked the lock for `timeout` seconds.
     """
-    import mysql.connector
-
     query(control, f"SET SESSION lock_wait_timeout = {BLOCKING_SECONDS}")
     for _ in poll(timeout, interval=BLOCKING_SECONDS):
         try:

@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
+lazy import mysql.connector
+
 from steps.clients.mysql.connection import Connection, Credentials, kill_session, query, session
 from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
 from steps.cluster.state.operator.accounts import is_internal
@@ -98,8 +100,6 @@ def watch_snapshot(
     Raises:
         SnapshotLost: The block failed after the sessions were killed.
     """
-    import mysql.connector
-
     connect = partial(session, address, port, credentials, read_timeout=5)
     watchdog = _Watchdog(connect=connect, what=what, sessions=sessions)
     with in_background(watchdog.run):
@@ -153,7 +153,6 @@ def _must_not_wait(waiter: Waiter) -> bool:
 
 
 def _kill_sessions(connection: Connection, session_ids: Collection[int]) -> None:
-    import mysql.connector
 
     for session_id in session_ids:
         with suppress(mysql.connector.DatabaseError):  # The session may have ended already.

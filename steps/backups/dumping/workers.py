@@ -6,6 +6,8 @@ from dataclasses import dataclass, replace
 from itertools import count
 from threading import Condition
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.json_types import json_columns
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.layout import Chunk
@@ -141,8 +143,6 @@ class Reader:
             Temporary: The server or the bucket is unavailable.
             StepError: Rows cannot be read.
         """
-        import mysql.connector
-
         task: Task | None = None
         try:
             while (task := self.work.take()) is not None:
@@ -161,7 +161,6 @@ class Reader:
             raise
 
     def _process_beside_ddl(self, task: Task, locks: TableLocks) -> None:
-        import mysql.connector
 
         table = (task.source.schema, task.source.table)
         if task.weight > SMALL_TASK_BYTES:

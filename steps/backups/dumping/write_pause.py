@@ -10,6 +10,8 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
+lazy from mysql.connector.errorcode import ER_LOCK_WAIT_TIMEOUT, ER_QUERY_INTERRUPTED
+
 from steps.clients.mysql.connection import Connection, query
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -41,7 +43,6 @@ def try_in_write_pause[Result](attempt: Callable[[], Result | None], new_session
 
 @contextmanager
 def _writes_paused(new_session: NewSession) -> Iterator[None]:
-    from mysql.connector.errorcode import ER_LOCK_WAIT_TIMEOUT, ER_QUERY_INTERRUPTED
 
     with new_session() as control, new_session() as blocker, new_session() as requester, ThreadPoolExecutor(2) as pool:
         query(requester, _LIMITS)

@@ -7,6 +7,8 @@ cluster, and clones of that server inherit them.
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.loading.settings_plan import grants_privilege, uses_plugin
@@ -97,7 +99,6 @@ def install(connection: Connection, source: SourceSettings) -> None:
 
 
 def _try_to_install(connection: Connection, extension: Extension) -> bool:
-    import mysql.connector
 
     try:
         if extension.library:

@@ -4,6 +4,8 @@ import re
 from collections.abc import Sequence
 from itertools import groupby
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.ddl_reader import Statement, blank_quoted, statements
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading.missing import MissingObjects
@@ -54,7 +56,6 @@ def needs_partial_revokes(plan: RestorePlan, accounts: Sequence[str]) -> bool:
 def _grant(
     connection: Connection, account: str, todo: list[Statement], tables: set[tuple[str, str]], missing: MissingObjects
 ) -> bool:
-    import mysql.connector
 
     for statement in todo:
         try:

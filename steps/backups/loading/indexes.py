@@ -15,6 +15,8 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 from functools import cache
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.ddl_reader import Statement, create_table, statements
 from steps.backups.dump_format.metadata import RestorePlan, TablePlan
 from steps.backups.loading.missing import MissingObjects
@@ -170,8 +172,6 @@ def _alter(connection: Connection, table: TablePlan, definitions: list[str], mis
 
     They are added in one statement. If the server rejects it, they are retried one by one.
     """
-    import mysql.connector
-
     if not definitions:
         return 0
     query(connection, f"USE {quoted(table.meta.schema)}")

@@ -10,6 +10,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from itertools import islice
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.json_types import split_lines
 from steps.backups.dump_format.metadata import ChunkFile
 from steps.backups.dump_format.source import Source
@@ -155,8 +157,6 @@ class _Builder:
 
     def _insert(self, table: str, rows: list[bytes]) -> None:
         """Insert rows, except those that the server refuses."""
-        import mysql.connector
-
         statement = b"INSERT INTO %b VALUES %b" % (table.encode(), b",".join(rows))
         try:
             if not rows or (len(statement) < self._packet_bytes and self._connection.cmd_query(statement)):

@@ -4,6 +4,9 @@ import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+lazy import mysql.connector
+lazy from mysql.connector import errorcode
+
 from steps.backups.dump_format.ddl_reader import CREATE_SCHEMA, Statement, statements
 from steps.backups.dump_format.metadata import NEVER_RESTORED, RestorePlan, SchemaPlan, ViewPlan
 from steps.backups.loading.adapt import (
@@ -234,8 +237,6 @@ def run_statements(
         StepError: A statement failed, and its object cannot be skipped.
         Temporary: The server is unavailable.
     """
-    import mysql.connector
-
     succeeded = True
     for statement in todo:
         try:
@@ -258,8 +259,6 @@ def run_statements(
 
 
 def _execute(connection: Connection, statement: Statement) -> None:
-    import mysql.connector
-    from mysql.connector import errorcode
 
     try:
         query(connection, without_version_comment(statement.sql))

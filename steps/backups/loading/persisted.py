@@ -3,6 +3,8 @@
 import re
 from collections.abc import Mapping
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.source_settings import MANAGED, SourceSettings, read_variables
 from steps.backups.loading.rows import Target
 from steps.backups.loading.temporary_settings import on_members
@@ -49,7 +51,6 @@ def apply_settings(target: Target, settings: Settings) -> list[str]:
 
 
 def _apply(connection: Connection, name: str, value: str | None) -> bool:
-    import mysql.connector
 
     if value is None:
         return _not_applied(name, "the backup does not record its value, which may be secret")

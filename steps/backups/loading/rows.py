@@ -11,6 +11,8 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.ddl_reader import create_table
 from steps.backups.dump_format.metadata import ChunkFile, RestorePlan, TablePlan
 from steps.backups.dump_format.source import Source
@@ -136,8 +138,6 @@ class Target:
 
 def _allow_non_standard_keys(connection: Connection) -> None:
     """Accept foreign keys to non-unique or partial keys. Before MySQL 8.4, the server always accepts them."""
-    import mysql.connector
-
     with suppress_mysql(mysql.connector.errorcode.ER_UNKNOWN_SYSTEM_VARIABLE):
         query(connection, "SET SESSION restrict_fk_on_non_standard_key=OFF")
 
@@ -425,7 +425,6 @@ def load_batch(connection: Connection, file: str, statement: LoadStatements, pie
 
 
 def _commit(connection: Connection, limit: int) -> None:
-    import mysql.connector
 
     try:
         query(connection, "COMMIT")

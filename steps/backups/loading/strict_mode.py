@@ -6,6 +6,8 @@ A secondary's applier ignores the setting of the session that created such a tab
 import re
 from collections.abc import Iterable, Iterator
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.ddl_reader import blank_quoted, create_table
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading.adapt import for_target
@@ -104,7 +106,6 @@ def _strict_mode_error(connection: Connection, definition: str) -> str:
 
 
 def _error_of(connection: Connection, statement: str, *, is_strict: bool) -> str:
-    import mysql.connector
 
     query(connection, f"SET SESSION innodb_strict_mode = {is_strict:d}")
     try:

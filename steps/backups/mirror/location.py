@@ -12,6 +12,8 @@ from steps.clients.s3.settings import SECRET, Settings
 from steps.core.declare import option, option_field
 from steps.core.errors import BadParameters
 from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
+lazy from steps.clients.kube.errors import NotFound
+lazy from steps.cluster.model import client
 
 _from_bucket = option(
     "--from-bucket",
@@ -92,9 +94,6 @@ def pending_verdicts(own: Bucket, other: Bucket) -> Bucket:
 
 
 def read_settings(namespace: str, secret: str) -> Settings:
-    # Most steps that read backups do not need to load the Kubernetes client.
-    from steps.clients.kube.errors import NotFound
-    from steps.cluster.model import client
 
     try:
         return settings_in(secret, client.connect(namespace).secret(secret))

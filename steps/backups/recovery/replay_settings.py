@@ -6,6 +6,8 @@ The source may have run a statement with more permissive settings, which the bin
 from collections.abc import Callable
 from dataclasses import replace
 
+lazy import mysql.connector
+
 from steps.backups.binlogs.impact.checks import TransactionRefused
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.dump_format.source_settings import RESULTS, read_settings
@@ -90,8 +92,6 @@ def with_partial_revokes[T](target: Target, replay: Callable[[], T]) -> T:
 
 def _disable_if_unused(target: Target) -> None:
     """Turn `partial_revokes` off again, unless an account has a partial revoke and therefore needs it."""
-    import mysql.connector
-
     for host in (target.host, *target.others):
         with replace(target, host=host).session() as connection:
             try:

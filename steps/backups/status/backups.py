@@ -17,6 +17,11 @@ from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import StepError
 from steps.core.submission import submit
 from steps.core.text import counted
+lazy from steps.backups.catalog.earlier_clusters import release_command, unreviewed_backups
+lazy from steps.backups.catalog.listing import read_catalog
+lazy from steps.backups.catalog.missing_files import has_all_files
+lazy from steps.backups.status.idle_backups import judge_idle_backups
+lazy from steps.clients.s3.retry import ObjectNotFound
 
 if TYPE_CHECKING:
     from steps.backups.catalog.model import Catalog
@@ -102,7 +107,6 @@ def catalog_or_error(clusters: Sequence[Cluster] = ()) -> Catalog | str:
 
     The newest backups of `clusters` are checked for lost files.
     """
-    from steps.backups.catalog.listing import read_catalog
     from steps.clients.s3.bucket import Bucket
 
     if not os.environ.get("S3_BUCKET"):
@@ -117,8 +121,6 @@ def catalog_or_error(clusters: Sequence[Cluster] = ()) -> Catalog | str:
 
 
 def _incomplete(bucket: Bucket, catalog: Catalog, cluster: Cluster) -> Iterator[str]:
-    from steps.backups.catalog.missing_files import has_all_files
-    from steps.clients.s3.retry import ObjectNotFound
 
     for backup in catalog.latest(cluster.name, cluster.namespace, physical=True):
         if backup.verdict == "FAIL":
@@ -146,8 +148,6 @@ def backup_status(cluster: Cluster, catalog: Catalog | str, limit: timedelta = B
     )
     if isinstance(catalog, str):
         return replace(status, error=catalog)
-    from steps.backups.catalog.earlier_clusters import unreviewed_backups
-    from steps.backups.status.idle_backups import judge_idle_backups
 
     own_backups = catalog.latest(cluster.name, cluster.namespace, physical=True)
     incomplete = tuple(backup.name for backup in own_backups if backup.name in catalog.incomplete)
@@ -202,7 +202,6 @@ def judge_backups(status: BackupStatus) -> list[Finding]:
 def _judge_earlier_clusters(status: BackupStatus) -> list[Finding]:
     if not status.of_earlier_clusters:
         return []
-    from steps.backups.catalog.earlier_clusters import release_command
 
     keeps = []
     releases = []

@@ -1,13 +1,10 @@
 """The age at which a backup is stale. The nightly schedule, the health check and the alerts all use this limit."""
 
 from datetime import timedelta
-from typing import TYPE_CHECKING
 
 from steps.clients.kube.errors import Forbidden
 from steps.core.log import log
-
-if TYPE_CHECKING:
-    from steps.cluster.model.client import Kube
+lazy from steps.cluster.model.client import Kube
 
 BACKUP_DUE_HOURS = 30
 """Default maximum age of a backup. An older backup means that a nightly backup was missed."""

@@ -9,6 +9,8 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import NamedTuple
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.table_definition import read_exact_definition
 from steps.backups.swap.catalog import Catalog, read_catalog
 from steps.backups.swap.displaced_tables import Move
@@ -77,8 +79,6 @@ def rehearse(connection: Connection, item: ChildKey, names: TemporaryNames) -> s
 
     The test uses an empty copy of the child table.
     """
-    import mysql.connector
-
     parent = names.staged(item.key.parent)
     probe = qualified((parent[0], names.of("probe", "")))
     query(connection, f"DROP TABLE IF EXISTS {probe}")

@@ -2,6 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
+lazy import mysql.connector
+
 from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.swap.column_pairs import Pair, read_pairs
 from steps.backups.swap.displaced_tables import DisplacedTables, Move
@@ -42,7 +44,6 @@ def describe_old_rows(aside: DisplacedTables) -> str:
 
 
 def _compare(connection: Connection, old: Name, new: Name) -> tuple[str, str]:
-    import mysql.connector
 
     old_columns, key, integers = read_columns(connection, old)
     new_columns, new_key, _ = read_columns(connection, new)
@@ -82,8 +83,6 @@ def listing_sql(columns: Sequence[str], joined: str, same: str) -> str:
 
 def count_differences(connection: Connection, joined: str, absent: str, same: str) -> tuple[int, ...] | str:
     """Count all old rows, the missing ones and the changed ones. If the server cannot, return a message instead."""
-    import mysql.connector
-
     try:
         counts = query(connection, f"SELECT COUNT(*), SUM({absent}), SUM(NOT ({absent} OR {same})) {joined}")[0]
     except mysql.connector.Error as error:
@@ -139,8 +138,6 @@ def count_orphans(connection: Connection, table: Name, key: ForeignKey) -> tuple
     Return the count and a query that selects those rows. If the server cannot count them, an error message is returned
     in place of the count.
     """
-    import mysql.connector
-
     pairs = zip(key.columns, key.parent_columns, strict=True)
     matches = " AND ".join(f"p.{quoted(parent)} = c.{quoted(child)}" for child, parent in pairs)
     filled = " AND ".join(f"c.{quoted(column)} IS NOT NULL" for column in key.columns)

@@ -10,6 +10,8 @@ import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.ddl_reader import statements
 from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan, TablePlan
 from steps.backups.loading.adapt import without_version_comment
@@ -115,8 +117,6 @@ def rehearse_triggers(
     connection: Connection, triggers: list[Trigger], names: TemporaryNames, missing: MissingObjects
 ) -> None:
     """Create and drop a temporary copy of each trigger on its staged table. Record the triggers that are rejected."""
-    import mysql.connector
-
     for trigger in triggers:
         table = names.staged(trigger.table)
         drop = f"DROP TRIGGER IF EXISTS {qualified((table[0], trigger.stand_in(names)))}"
@@ -137,8 +137,6 @@ def create_stand_in(connection: Connection, trigger: Trigger, table: Name, names
     snapshot of the client's transaction. If that snapshot predates the swap, the result is inconclusive, so the
     stand-in fails the client's write with error 1412 (table definition has changed).
     """
-    import mysql.connector
-
     name = trigger.stand_in(names)
     state_sql = (
         f"SELECT SUM(IF(trigger_name = '{name}', 1, 2)) FROM information_schema.triggers"
@@ -176,7 +174,6 @@ def waiting_triggers(triggers: list[Trigger], names: TemporaryNames, attached: C
 
 
 def _create(connection: Connection, trigger: Trigger, table: Name, name: str, body: str) -> None:
-    import mysql.connector
 
     reset = f"SET NAMES utf8mb4, sql_mode = '{SQL_MODE}'"
     query(connection, f"USE {quoted(table[0])}")

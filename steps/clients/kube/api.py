@@ -9,6 +9,12 @@ from pathlib import Path
 from typing import Any, Self
 from urllib.parse import urlencode
 
+lazy from kubernetes import config
+lazy from kubernetes.client.configuration import Configuration
+lazy from kubernetes.client.exceptions import ApiException
+lazy from kubernetes.stream import ws_client
+lazy from websocket import WebSocketBadStatusException, WebSocketException
+
 from steps.clients.kube import port_forward
 from steps.clients.kube.bodies import access_review, decode_secret, delete_options, eviction, without_empty
 from steps.clients.kube.connection import CONNECT_SECONDS, Connection, NoAnswer, is_eviction, read_body
@@ -233,9 +239,6 @@ class KubeApi:
         Raises:
             Temporary: The command timed out, or its container stopped while it was running.
         """
-        from kubernetes.client.exceptions import ApiException
-        from kubernetes.stream import ws_client
-
         query = [("command", argument) for argument in command]
         query += [("container", container), ("stdout", "true"), ("stderr", "true")]
         query += [("stdin", "true")] if stdin else []
@@ -278,8 +281,6 @@ class KubeApi:
 
     def open_port_forward(self, pod: str, port: int) -> Any:
         """Return a WebSocket to a port of a pod. See :mod:`steps.clients.kube.port_forward`."""
-        from websocket import WebSocketBadStatusException, WebSocketException
-
         url = f"{self.host}{self.path('pods', pod, 'portforward')}?ports={port}"
         action = f"get and create pods/portforward for pod {pod} in namespace {self.namespace}"
         try:
@@ -351,9 +352,6 @@ def open_connection() -> Connection:
     Raises:
         BadParameters: Neither is available, or the kubeconfig is invalid.
     """
-    from kubernetes import config
-    from kubernetes.client.configuration import Configuration
-
     loader: Any = config  # The official Kubernetes client has no type hints for this module.
     path = os.environ.get("KUBECONFIG")
     try:

@@ -14,6 +14,14 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
+lazy import certifi
+lazy import urllib3.exceptions
+lazy from kubernetes.client.exceptions import ApiException
+lazy from kubernetes.stream import ws_client
+lazy from urllib3 import HTTPHeaderDict, exceptions
+lazy from urllib3.exceptions import ConnectTimeoutError
+lazy from websocket import WebSocketBadStatusException, create_connection
+
 from steps.clients.kube.transport import default_proxy, official_client
 from steps.clients.proxy import Proxy
 from steps.core import fence, polling
@@ -126,8 +134,6 @@ class Connection:
         Args:
             seconds: Timeout for the connection and for each read and write, or None for no timeout.
         """
-        from websocket import WebSocketBadStatusException
-
         api = self._api
         try:
             return self._open_websocket(url, protocol, seconds)
@@ -137,9 +143,6 @@ class Connection:
         return self._open_websocket(url, protocol, seconds)
 
     def _open_websocket(self, url: str, protocol: str, seconds: float | None) -> Any:
-        import certifi
-        from kubernetes.stream import ws_client
-        from websocket import create_connection
 
         client: Any = ws_client  # The official Kubernetes client has no type hints for this module.
         headers = [*self.headers().items(), *self.impersonation, ("sec-websocket-protocol", protocol)]
@@ -160,7 +163,6 @@ class Connection:
         return create_connection(client.get_websocket_url(url), seconds, header=lines, sslopt=tls, **proxy)
 
     def _send_when_connected(self, send: Callable[[], Any], method: str) -> Any:
-        from urllib3.exceptions import ConnectTimeoutError
 
         for _ in polling.poll_until(self.connect_until, interval=0.5):
             try:
@@ -203,7 +205,6 @@ class Connection:
             return self._api is not rejected
 
     def _send_once(self, method: str, url: str, headers: dict[str, str], body: Any, seconds: float | None) -> Any:
-        import urllib3.exceptions
 
         if method != "GET":
             fence.before_request()
@@ -214,8 +215,6 @@ class Connection:
             raise NoAnswer(innermost_reason(error) + route) from error
 
     def _send(self, method: str, url: str, headers: dict[str, str], body: Any, seconds: float | None) -> Any:
-        from kubernetes.client.exceptions import ApiException
-        from urllib3 import HTTPHeaderDict, exceptions
 
         fields = HTTPHeaderDict(headers)
         for name, value in self.impersonation:
@@ -245,8 +244,6 @@ def _requested_pause(method: str, path: str, response: Any) -> float | None:
 
 def read_body(answer: Any) -> bytes:
     """Return the body of a response. Raise NoAnswer if the connection breaks before the body is complete."""
-    import urllib3.exceptions
-
     try:
         return bytes(answer.read())
     except (urllib3.exceptions.HTTPError, OSError) as error:

@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+lazy from kubernetes.client import models
+
 from steps.clients.kube.quantities import is_quantity
 
 _SCALARS = {"str": (str, "a string in quotes"), "int": (int, "an integer"), "bool": (bool, "true or false")}
@@ -36,7 +38,6 @@ def invalid_fields(value: Any, kind: str, path: str) -> Iterator[str]:
 
 
 def _invalid_entries(value: Any, kind: str, path: str) -> Iterator[str]:
-    from kubernetes.client import models
 
     if not isinstance(value, dict):
         yield f"{path} must be a mapping"

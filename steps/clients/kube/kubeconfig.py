@@ -14,6 +14,8 @@ from typing import Any
 from urllib.parse import quote, unquote, urlsplit
 
 import yaml
+lazy from kubernetes.client.configuration import Configuration
+lazy from kubernetes.config import kube_config
 
 from steps.clients.kube.connection import Connection
 from steps.clients.kube.credential_plugin import run_plugin
@@ -163,8 +165,6 @@ class Kubeconfig:
         raise ValueError(f"the user of context {self.context} is missing or has no credentials")
 
     def _load(self, cluster: Mapping[str, Any], user: Mapping[str, Any]) -> Any:
-        from kubernetes.client.configuration import Configuration
-        from kubernetes.config import kube_config
 
         client: Any = kube_config  # The official Kubernetes client has no type hints for this module.
         document = {

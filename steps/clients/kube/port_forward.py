@@ -12,6 +12,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, Protocol
 
+lazy from websocket import ABNF, WebSocketException
+
 LOOPBACK = "127.0.0.1"
 _DATA = b"\0"
 """The first byte of a message that contains data. A message that starts with 1 contains an error."""
@@ -49,8 +51,6 @@ def forward(api: Forwarder, pod: str, port: int) -> Iterator[int]:
 
 def _relay(local: socket.socket, websocket: Any) -> None:
     """Copy data in both directions, until either side closes or fails."""
-    from websocket import ABNF, WebSocketException
-
     remote, started = websocket.sock, False
     with suppress(OSError, WebSocketException), remote, local:
         local.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -3,6 +3,8 @@
 from collections.abc import Callable
 from typing import Any
 
+lazy from kubernetes import utils
+
 from steps.clients.kube.errors import Conflict
 from steps.core.errors import Temporary
 from steps.core.polling import poll
@@ -18,8 +20,6 @@ def retry_or_raise_conflict[T](change: Callable[[], T]) -> T:
     Args:
         change: Function that reads an object and writes it back with the resourceVersion that it read.
     """
-    from kubernetes import utils
-
     retry: Any = utils.retry_on_conflict  # The official client's helper has no type hints.
     result: T = retry(change, utils.Backoff(steps=TRIES, duration=PAUSE_SECONDS, factor=1.0, jitter=1.0))
     return result

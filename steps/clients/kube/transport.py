@@ -4,6 +4,12 @@ import ssl
 from typing import Any
 from urllib.request import getproxies
 
+lazy from kubernetes.client.api_client import ApiClient
+lazy from urllib3 import make_headers
+lazy from urllib3.connection import HTTPSConnection
+lazy from urllib3.connectionpool import HTTPSConnectionPool
+lazy from urllib3.util import ssl_
+
 from steps.clients.proxy import Proxy, proxy_from_environment
 
 _NO_HOST = "none.invalid"
@@ -18,9 +24,6 @@ def default_proxy(settings: Any) -> Proxy | None:
 
 def official_client(settings: Any, proxy: Proxy | None, connections: int) -> Any:
     """Return an ``ApiClient`` that never repeats a request by itself. `settings` is changed for that."""
-    from kubernetes.client.api_client import ApiClient
-    from urllib3 import make_headers
-
     settings.retries = False
     # The default pool size is based on the CPU count and is too small for concurrent evictions.
     settings.connection_pool_maxsize = connections
@@ -39,9 +42,6 @@ def _check_certificates_as_kubectl_does(api: Any) -> None:
     By default, urllib3 rejects certificates that lack extensions required by RFC 5280 (key usage,
     authority key identifier). Some clusters have such CAs, and all of Kubernetes' own clients accept them.
     """
-    from urllib3.connection import HTTPSConnection
-    from urllib3.connectionpool import HTTPSConnectionPool
-    from urllib3.util import ssl_
 
     class ApiConnection(HTTPSConnection):
         def connect(self) -> None:

@@ -7,6 +7,9 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
+lazy import brotli
+lazy import zstandard
+
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
 from steps.core.errors import BadParameters
@@ -101,9 +104,6 @@ def nodes_of(workflow: Object) -> dict[str, Object]:
 
 def _decompress(packed: bytes) -> bytes:
     """Detect the algorithm as Argo 4.1 does (util/file/fileutil.go). Only Brotli has no magic number."""
-    import brotli
-    import zstandard
-
     if packed.startswith(b"\x1f\x8b"):
         return gzip.decompress(packed)
     if packed.startswith(zstandard.FRAME_HEADER):

@@ -6,7 +6,9 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import mysql.connector
 
 from steps.clients.mysql.error_numbers import LOGIN_DENIED
 from steps.clients.mysql.reserved import wait_for_reserved
@@ -22,9 +24,7 @@ from steps.clients.mysql.tls import (
 )
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.own_pod import own_pod
-
-if TYPE_CHECKING:
-    from steps.clients.mysql import driver
+lazy from steps.clients.mysql import driver
 
 type Connection = driver.Connection
 """The type of an open connection. The driver is imported lazily, because it slows a step's start."""
@@ -98,8 +98,6 @@ def connect(
         mysql.connector.Error: The connection failed. Use `session` to get a `StepError` instead.
         Refused: The credentials have no `trust`.
     """
-    from steps.clients.mysql import driver
-
     if (trust := credentials.trust) is None:
         raise Refused(
             f"The step cannot verify {host}:{port}, so it did not log in. Derive its credentials from those of "
@@ -137,7 +135,6 @@ def connect(
 
 
 def _log_in(attempt: Callable[..., Connection], credentials: Credentials) -> Connection:
-    import mysql.connector
 
     try:
         return attempt()
@@ -179,8 +176,6 @@ def session(host: str, port: int, credentials: Credentials, *, what: str = "", *
         Temporary: The server is unreachable, overloaded or read-only, or the connection was lost.
         StepError: Any other driver error occurred, such as a rejected password.
     """
-    import mysql.connector
-
     server = f"{what} ({host}:{port})" if what else f"{host}:{port}"
     connection = None
     try:
@@ -212,8 +207,6 @@ def require_verified_router(address: str, credentials: Credentials) -> None:
 
 def close(connection: Connection) -> None:
     """Close a connection, even if it is already broken."""
-    import mysql.connector
-
     try:
         connection.close()
     except mysql.connector.Error, OSError:

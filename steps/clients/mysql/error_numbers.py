@@ -2,6 +2,8 @@
 
 from types import TracebackType
 
+lazy import mysql.connector
+
 LOGIN_DENIED = 1045
 UNKNOWN_SESSION = 1094
 
@@ -16,7 +18,6 @@ class suppress_mysql:
         pass
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> bool:
-        import mysql.connector
 
         return isinstance(error, mysql.connector.Error) and error.errno in self._numbers
 

@@ -11,6 +11,11 @@ from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from socketserver import BaseRequestHandler
 
+lazy from cryptography import x509
+lazy from cryptography.hazmat.primitives import hashes
+lazy from cryptography.hazmat.primitives.asymmetric import ec
+lazy from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, Encoding, PrivateFormat
+
 from steps.clients.mysql.connection import Credentials
 
 LOGIN_SECONDS = 30.0
@@ -104,11 +109,6 @@ def error_packet(number: int, message: str) -> bytes:
 
 def tls_context() -> ssl.SSLContext:
     """Return a TLS context with a new self-signed certificate, like the one that a MySQL server generates."""
-    from cryptography import x509
-    from cryptography.hazmat.primitives import hashes
-    from cryptography.hazmat.primitives.asymmetric import ec
-    from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, Encoding, PrivateFormat
-
     key, password, now = ec.generate_private_key(ec.SECP256R1()), secrets.token_hex().encode(), datetime.now(UTC)
     name = x509.Name.from_rfc4514_string("CN=Tiphys binlog archive")
     builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number())

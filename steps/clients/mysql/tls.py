@@ -9,6 +9,8 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from typing import Any
 
+lazy from mysql.connector import InterfaceError
+
 from steps.core.errors import Temporary
 from steps.core.log import log
 
@@ -110,8 +112,6 @@ class NotedCertificate(Trust):
 
 def rejection(message: str, errno: int = NOT_VERIFIED) -> Exception:
     """Log and return the driver's error for a peer whose identity is not established."""
-    from mysql.connector import InterfaceError
-
     _log_once(message)
     return InterfaceError(message, errno=errno)
 

@@ -6,6 +6,8 @@ from http import HTTPStatus
 from typing import Any
 from xml.etree import ElementTree
 
+lazy from botocore.exceptions import ResponseStreamingError
+
 _LISTINGS = ("ListObjectsV2", "ListObjectVersions", "ListMultipartUploads", "ListParts")
 _FIELDS = frozenset({"IsTruncated", "Name", "Bucket"})
 """A real page has at least one of these fields, even if it has no entries."""
@@ -19,7 +21,6 @@ def check_listings(client: Any) -> None:
 
 
 def _require_page(http_response: Any, parsed: dict[str, Any], **_: Any) -> None:
-    from botocore.exceptions import ResponseStreamingError
 
     is_success = http_response.status_code < HTTPStatus.MULTIPLE_CHOICES
     if is_success and _FIELDS.isdisjoint(parsed):

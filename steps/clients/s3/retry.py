@@ -8,6 +8,8 @@ from contextlib import contextmanager, nullcontext
 from http import HTTPStatus
 from typing import Any
 
+lazy from botocore import exceptions as boto
+
 from steps.clients.s3.time_limits import limit_attempt, time_limits
 from steps.core.activity import working
 from steps.core.errors import StepError, Temporary
@@ -136,8 +138,6 @@ def translate_errors(action: str, bucket: str) -> Iterator[None]:
         ObjectUnreadable: Access is denied, or the object is archived.
         StepError: Any other error, such as a missing bucket or an invalid access key.
     """
-    from botocore import exceptions as boto
-
     prefix = f"S3 bucket {bucket}: cannot {action}: "
     try:
         yield

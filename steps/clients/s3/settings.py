@@ -20,12 +20,20 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
+lazy import boto3
+lazy import botocore.session
+lazy from botocore.config import Config
+lazy from botocore.exceptions import NoRegionError, ProfileNotFound
+lazy from botocore.loaders import create_loader
+lazy from botocore.utils import parse_timestamp
+
 from steps.clients.proxy import bypasses_proxy
 from steps.clients.s3.listings import check_listings
 from steps.clients.s3.prefix import parse_prefix
 from steps.clients.s3.time_limits import time_limits
 from steps.clients.s3.upload import send_small_body_at_once
 from steps.core.errors import BadParameters
+lazy from steps.clients.s3.fenced_connections import fence_connections
 
 SECRET, CONFIG_MAP = "tiphys-s3", "tiphys-settings"
 
@@ -157,13 +165,6 @@ class Settings:
         Raises:
             BadParameters: The profile does not exist, or boto3 cannot determine the region.
         """
-        import boto3
-        import botocore.session
-        from botocore.config import Config
-        from botocore.exceptions import NoRegionError, ProfileNotFound
-
-        from steps.clients.s3.fenced_connections import fence_connections
-
         path_style = bool(self.endpoint) if self.path_style is None else self.path_style
         style = "path" if path_style else "auto" if self.path_style is None else "virtual"
         timeout = min(self.timeout, time_limits().response)
@@ -229,8 +230,6 @@ def check_key_names(secret: str, values: Mapping[str, str]) -> None:
 
 def _parse_timestamp(value: Any) -> Any:
     """Parse the times of listings and headers directly, because botocore's general parser is slow."""
-    from botocore.utils import parse_timestamp
-
     with suppress(ValueError):
         if str(value).endswith("Z"):
             return datetime.fromisoformat(value)
@@ -242,8 +241,6 @@ def _parse_timestamp(value: Any) -> Any:
 @cache
 def _model_loader() -> Any:
     """Return a shared botocore loader, because loading the API models is most of the cost of creating a client."""
-    from botocore.loaders import create_loader
-
     return create_loader(os.environ.get("AWS_DATA_PATH"))
 
 

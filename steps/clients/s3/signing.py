@@ -6,6 +6,8 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any
 
+lazy from botocore.auth import AUTH_TYPE_MAPS, S3SigV4Auth
+
 _known: ContextVar[tuple[bytes, str] | None] = ContextVar("known_sha256", default=None)
 
 
@@ -23,7 +25,6 @@ def known_sha256(content: bytes, digest: str) -> Iterator[None]:
 @functools.cache
 def _install_signer() -> None:
     """Extend botocore's signer, which has no argument for the digest and overwrites the header."""
-    from botocore.auth import AUTH_TYPE_MAPS, S3SigV4Auth
 
     class Signer(S3SigV4Auth):  # type: ignore[misc]
         def payload(self, request: Any) -> str:

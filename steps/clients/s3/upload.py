@@ -8,6 +8,8 @@ from collections.abc import Callable, Mapping
 from contextlib import nullcontext, suppress
 from typing import Any, Protocol
 
+lazy from botocore.exceptions import ClientError
+
 from steps.clients.s3.retry import translate_errors, with_retries
 from steps.clients.s3.signing import known_sha256
 from steps.core.errors import StepError, Temporary
@@ -162,8 +164,6 @@ class Upload:
 
     def complete(self) -> None:
         """Do the second half of `finish`. This can take minutes, because some servers copy all parts."""
-        from botocore.exceptions import ClientError
-
         if not self._id:
             return
         request = {"Bucket": self.bucket.name, "Key": self._full_key, "UploadId": self._id}
@@ -283,8 +283,6 @@ class Upload:
 
     def _is_complete(self) -> bool:
         """Return whether an earlier attempt completed the upload even though its response was lost."""
-        from botocore.exceptions import ClientError
-
         # Check for the object with a listing, because S3 may deny HeadObject for a key that does not exist.
         if self.bucket.prefix:
             return self.bucket.own.keys(self.key).get(self.key) == self.size

@@ -8,6 +8,7 @@ from steps.cluster.state.divergence import MemberComparison
 from steps.cluster.state.facts.read_servers import LONG_PREPARED_SECONDS
 from steps.cluster.state.facts.values import Facts, Server
 from steps.core.text import counted
+lazy from steps.cluster.state.restores.state import REPLACE_PHASES
 
 QUEUE_LIMIT = 1000
 """Queue length above which a member is lagging. A busy cluster commits this many transactions in about a second."""
@@ -65,7 +66,6 @@ def judge_tables(facts: Facts) -> list[Finding]:
 
 
 def judge_restores(facts: Facts) -> list[Finding]:
-    from steps.cluster.state.restores.state import REPLACE_PHASES
 
     findings = []
     for restore in facts.restores:

@@ -2,6 +2,8 @@
 
 from typing import NamedTuple
 
+lazy import mysql.connector
+
 from steps.clients.mysql.connection import Connection, query
 from steps.cluster.health.stalls.cures import Cures, describe_loss
 from steps.cluster.health.stalls.names import Kill, name_of
@@ -41,8 +43,6 @@ def take_named_lock(
 
 def find_foreign_holder(connection: Connection, name: str, cluster: str, pod: str) -> ForeignHolder | None:
     """Return the application's session that holds a lock. Return None if there is none, or if it cannot be read."""
-    import mysql.connector
-
     try:
         [(session_id,)] = query(connection, "SELECT IS_USED_LOCK(%s)", [name])
         holder = query_session(connection, pod or connection.server_host, session_id) if session_id else None

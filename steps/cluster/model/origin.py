@@ -9,6 +9,7 @@ from steps.clients.kube.workflows import CRON_LABEL
 from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.cluster.model.people import Person, people_of
 from steps.core.errors import StepError
+lazy from steps.cluster.model import client
 
 
 def trigger_of(run: Object) -> str:
@@ -35,8 +36,6 @@ def origin_of(run: Object) -> str:
 
 def own_origin(namespace: str) -> str:
     """Describe the run of this step. The text is empty if the step cannot read its Workflow."""
-    from steps.cluster.model import client  # The command line needs only the other functions.
-
     with suppress(StepError, KeyError), closing(client.connect(namespace)) as kube:
         return origin_of(kube.get("workflows", os.environ["TIPHYS_WORKFLOW"]))
     return ""

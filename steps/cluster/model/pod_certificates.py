@@ -12,6 +12,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 
+lazy import mysql.connector
+
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.pods import address_of, is_ready, name_of
@@ -135,8 +137,6 @@ class PodCertificates:
 
     def _read_new_pods(self) -> None:
         """A failure is left to the connection that needs the certificate, which then reports it."""
-        import mysql.connector
-
         with suppress(StepError):
             for pod in self._pods():
                 if pod["status"].get("phase") == "Running" and not self._was_read(pod):
@@ -182,8 +182,6 @@ class PodCertificates:
 
     def _read(self, pod: Object) -> None:
         """Add a pod's certificate to the known ones. Raise Forbidden if the step may not forward ports."""
-        import mysql.connector
-
         name = name_of(pod)
         for port in _PORTS[_component(pod)]:
             try:
@@ -208,8 +206,6 @@ class PodCertificates:
 
     def _read_router(self, local_port: int) -> Peer:
         """Complete a login, even a denied one. After 100 abandoned logins, a Router would block all port forwards."""
-        import mysql.connector
-
         trust = NotedCertificate()
         try:
             close(connect(LOOPBACK, local_port, replace(self._login, trust=trust), read_timeout=_LOGIN_SECONDS))

@@ -8,6 +8,8 @@ import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 
+lazy import mysql.connector
+
 from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import (
     SERVER_PORT,
@@ -170,8 +172,6 @@ def _read(kube: Kube, cluster: Cluster, credentials: Credentials) -> GroupEvents
 
 def _enable(found: GroupEvents, events: Sequence[Event], credentials: Credentials) -> list[str]:
     """Enable events on the primary, and return the errors of those that MySQL refuses."""
-    import mysql.connector
-
     errors, pod = [], found.primary.pod
     with session(found.primary.address, SERVER_PORT, credentials, what=pod, read_timeout=60) as connection:
         if query(connection, "SELECT @@super_read_only")[0][0]:

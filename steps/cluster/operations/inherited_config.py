@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Literal
 
+lazy import mysql.connector
+
 from steps.clients.mysql.connection import (
     NO_CLIENT_LIMITS,
     SERVER_PORT,
@@ -204,8 +206,6 @@ def _assign(server: Connection, assignment: _Assignment) -> None:
 
 def _set(server: Connection, scope: str, name: str, value: str | Decimal) -> None:
     """Set a variable. MySQL's errors show whether it is a number or NULL, and whether it is read only at startup."""
-    import mysql.connector
-
     variable = ".".join(map(quoted, name.split(".")))
     text = literal(value) if isinstance(value, str) else value
     try:
@@ -223,7 +223,6 @@ def _set(server: Connection, scope: str, name: str, value: str | Decimal) -> Non
 
 @contextmanager
 def _reporting(pod: str, action: str) -> Iterator[None]:
-    import mysql.connector
 
     try:
         yield

@@ -11,6 +11,8 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+lazy import mysql.connector
+
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import address_of, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, close, connect, query, session
@@ -369,8 +371,6 @@ def read_views(
         Refused: No server reported a view, and a certificate was rejected. Waiting would not help.
         UnverifiedPeer: No server reported a view, and a certificate could not be verified yet.
     """
-    import mysql.connector
-
     rejections: dict[str, mysql.connector.Error] = {}
 
     def read_one(pod: str) -> View | str:

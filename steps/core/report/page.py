@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import jinja2
+lazy from markupsafe import Markup, escape
 
 from steps.core.own_pod import own_pod
-
-if TYPE_CHECKING:
-    import jinja2
 
 _OWN_ORIGIN = "steps.cluster.model.origin:own_origin"
 """Loaded by name, because it needs a Kubernetes client."""
@@ -46,8 +46,6 @@ def render(template: Path, context: Mapping[str, Any]) -> str:
 @functools.cache
 def _environment(folder: Path) -> jinja2.Environment:
     """Return the environment for the templates in `folder`. It compiles a template again only if the file changes."""
-    import jinja2
-
     environment = jinja2.Environment(
         loader=jinja2.FileSystemLoader([folder, Path(__file__).parent]),
         autoescape=True,
@@ -61,6 +59,4 @@ def _environment(folder: Path) -> jinja2.Environment:
 
 def _commands_as_code(text: str) -> str:
     """Escape a message, and set the commands that it has in backticks as code."""
-    from markupsafe import Markup, escape
-
     return Markup(re.sub(r"`((?:tiphys|kubectl) [^`]*)`", r"<code>\1</code>", escape(text)))

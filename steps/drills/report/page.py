@@ -5,6 +5,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+lazy from markupsafe import Markup
+
 from steps.core.report import page
 from steps.core.report.page import Tile
 from steps.core.report.verdict import MARKS, seconds
@@ -46,7 +48,6 @@ def render(result: Result) -> str:
 
 
 def context(result: Result) -> dict[str, Any]:
-    from markupsafe import Markup
 
     m, v = result.measurement, result.verification
     states = {band.state for row in result.bands.values() for band in row}

@@ -19,13 +19,14 @@ import weakref
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from importlib.metadata import version
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+
+lazy import aiohttp
+lazy from aiohttp import AddrInfoType, ClientSession
+lazy from aiohttp.abc import AbstractResolver, ResolveResult
 
 from steps.core.errors import Refused
 from steps.drills.workload.app_endpoint import AppEndpoint
-
-if TYPE_CHECKING:
-    from aiohttp import AddrInfoType, ClientSession
 
 INTERVAL_SECONDS = 0.1
 """Shortest interval between HTTP requests to the application."""
@@ -241,8 +242,6 @@ class _Sockets:
 async def _session(
     app_endpoint: AppEndpoint, answer_seconds: float, late_seconds: float = 0.0
 ) -> AsyncIterator[ClientSession]:
-    import aiohttp
-    from aiohttp.abc import AbstractResolver, ResolveResult
 
     class ServiceResolver(AbstractResolver):
         """Resolves every host name to the address of the application's Service."""
@@ -291,8 +290,6 @@ async def _session(
 
 async def _get(session: ClientSession, url: str, answer_seconds: float) -> tuple[int, str]:
     """Send one GET request and return its status code and error description."""
-    import aiohttp
-
     status = 0
     try:
         async with session.get(url, allow_redirects=False) as response:
@@ -308,8 +305,6 @@ async def _get(session: ClientSession, url: str, answer_seconds: float) -> tuple
 
 def error_kind(error: Exception, answer_seconds: float = ANSWER_SECONDS) -> str:  # noqa: C901
     """Return a short description of a request error, for the report."""
-    import aiohttp
-
     match error:
         case TimeoutError():
             return f"no whole answer within {answer_seconds:g} s"

@@ -4,7 +4,6 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.operations.switching.rules import LONG_PAUSE_SECONDS
@@ -23,9 +22,7 @@ from steps.drills.workload.verification import clear_unless_diverged
 from steps.orchestration.frame.change import Change
 from steps.orchestration.frame.plan import Plan
 from steps.orchestration.measured import ROUTERS, SWITCH, MeasuredRun
-
-if TYPE_CHECKING:
-    from steps.drills.workload.app_endpoint import AppEndpoint
+lazy from steps.drills.workload.app_endpoint import AppEndpoint
 
 NO_ROUTER = "no Router is ready, so downtime cannot be measured; check the Router pods, or set measure=false"
 

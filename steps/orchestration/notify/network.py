@@ -13,6 +13,10 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+lazy import requests
+lazy import urllib3.connection
+lazy from requests.utils import DEFAULT_CA_BUNDLE_PATH
+
 from steps.core.log import log
 from steps.orchestration.notify.settings import CA_KEY, Network
 
@@ -20,9 +24,6 @@ from steps.orchestration.notify.settings import CA_KEY, Network
 @contextmanager
 def applied(network: Network) -> Iterator[None]:
     """Use the CA and the proxy for the notifications that any thread sends during the `with` block."""
-    import requests
-    import urllib3.connection
-
     original, ca_file = requests.Session.merge_environment_settings, ""
 
     def merge(session: requests.Session, url: str, *arguments: Any, **named: Any) -> Any:
@@ -83,7 +84,6 @@ def _with_public_cas(private: str) -> bytes:
     """Return the public CAs followed by `private`, or no bytes if `private` is empty or invalid."""
     if not private:
         return b""
-    from requests.utils import DEFAULT_CA_BUNDLE_PATH
 
     pem = private.encode("ascii", errors="ignore")
     try:

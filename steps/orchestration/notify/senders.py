@@ -10,14 +10,16 @@ import re
 import threading
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 from urllib.parse import parse_qs, unquote, urlsplit
+
+lazy import apprise
+lazy import requests
+lazy from apprise import NotifyBase, NotifyLogEntry, conversion
+lazy from apprise.plugins import N_MGR
 
 from steps.orchestration.notify.message import ATTENTION, INFORMATION, MAX_FIELD, PROBLEM, RECOVERY, Message
 from steps.orchestration.notify.settings import CA_KEY, NO_PROXY_KEY, PROXY_KEY
-
-if TYPE_CHECKING:
-    from apprise import NotifyBase, NotifyLogEntry
 
 TIMEOUT = 8.0
 """Timeout of an HTTP request that does not go through Apprise, in seconds."""
@@ -74,9 +76,6 @@ class Apprise:
         logger.propagate = False
         logger.setLevel(logging.DEBUG)  # Apprise logs the cause of a connection error only at this level.
         with _LOADING:
-            import apprise
-            from apprise.plugins import N_MGR
-
             asset = apprise.AppriseAsset(app_id="Tiphys", app_desc="Tiphys", async_mode=False)
             plugin = apprise.Apprise.instantiate(url, asset=asset)
             scheme = url.partition("://")[0].lower()
@@ -119,8 +118,6 @@ class Apprise:
 
         Apprise would otherwise cut off the links at the end of the body.
         """
-        from apprise import conversion
-
         escape: Callable[[str], str] = conversion.text_to_markdown
         limit, body = MAX_FIELD, message.body()
         while limit > 80 and len(escape(body)) > self._plugin.body_maxlen - len(message.title):
@@ -177,8 +174,6 @@ class PagerDuty:
 
 def request(method: str, url: str, document: dict[str, Any] | None = None) -> None:
     """Send an HTTP request. Raise `NotSent` unless the response has a 2xx status."""
-    import requests
-
     try:
         with requests.request(method, url, json=document, timeout=TIMEOUT, stream=True) as response:
             status = response.status_code

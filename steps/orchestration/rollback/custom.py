@@ -9,14 +9,13 @@ import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pkgutil import resolve_name
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from steps.core.errors import Refused
-
-if TYPE_CHECKING:
-    from steps.cluster.locks.hold import HeldLock
-    from steps.cluster.locks.record import ClusterLock
-    from steps.cluster.model.client import Kube
+lazy from steps.cluster.locks import hold
+lazy from steps.cluster.locks.hold import HeldLock
+lazy from steps.cluster.locks.record import ClusterLock
+lazy from steps.cluster.model.client import Kube
 
 FUNCTION, FOLDER = "TIPHYS_ROLLBACK", "TIPHYS_ROLLBACK_PATH"
 """Environment variables with the rollback as `module:function`, and the folder that contains the module."""
@@ -44,8 +43,6 @@ def hold_lock(
 
     If the runbook declares a rollback, the lock is kept after every error, so that the exit handler rolls back.
     """
-    from steps.cluster.locks import hold
-
     function = os.environ.get(FUNCTION)
     state = with_rollback_mark(state or {})
     with hold.hold_lock(kube, cluster, workflow, runbook, state=state, expires_after=expires_after) as held:

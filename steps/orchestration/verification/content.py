@@ -6,6 +6,8 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
+lazy import mysql.connector
+
 from steps.backups.dump_format import layout
 from steps.backups.dump_format.ddl_reader import create_table
 from steps.backups.dump_format.histograms import read_histograms
@@ -196,8 +198,6 @@ def _compare_types(
 
 def _run(connection: Connection, task: _Task, found: _TableFindings, lock: threading.Lock) -> bool:
     """Run a task, and return whether it finished. Record errors as findings, unless the server has failed."""
-    import mysql.connector
-
     started = time.monotonic()
     query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
     try:

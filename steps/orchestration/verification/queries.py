@@ -5,6 +5,8 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
+lazy import mysql.connector
+
 from steps.backups.loading.rows import Target
 from steps.backups.scratch.records import QueryResult, UserQuery
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, session
@@ -13,6 +15,7 @@ from steps.core.log import log
 from steps.orchestration.verification import expectations
 from steps.orchestration.verification.expectations import format_answer, mismatch
 from steps.orchestration.verification.server_failure import server_failure
+lazy from steps.orchestration.verification.queries_yaml import load_both_ways
 
 SUFFIX = "-verify-queries"
 """Appended to a cluster's name to form the default name of its queries ConfigMap."""
@@ -31,9 +34,6 @@ def parse_queries(data: Mapping[str, str], place: str) -> list[UserQuery]:
     Raises:
         BadParameters: An entry is invalid. The message starts with `place` and names the key, entry and field.
     """
-    # Imported here, because importing `yaml` would slow down the startup of every step.
-    from steps.orchestration.verification.queries_yaml import load_both_ways
-
     parsed: list[UserQuery] = []
     for key in sorted(data):
         location = f"{place}, key {key}"
@@ -96,7 +96,6 @@ def run_queries(
 
 
 def _run_query(target: Target, user_query: UserQuery, snapshot_time: datetime, timeout: float) -> QueryResult:
-    import mysql.connector
 
     started, answer_text, bad = time.monotonic(), "", ""
     settings = (

@@ -6,6 +6,8 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any
 
+lazy import yaml
+
 from steps.core.parameters import Parameter, spelling
 from steps.core.yaml_mistakes import node_mistake, yaml_mistake
 from steps.orchestration.incidents.start import QUIET, REPORT
@@ -71,7 +73,6 @@ def parse_settings(data: Mapping[str, str], rules: Rules) -> AlertSettings:
 
 
 def _entries(text: str, settings: AlertSettings) -> dict[str, Any]:
-    import yaml
 
     try:
         # BaseLoader keeps every scalar as text, so that 9.10 and `no` stay as they were typed.

@@ -8,6 +8,8 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
+lazy from markupsafe import Markup
+
 from steps.core.report import page
 from steps.core.report.page import Tile
 from steps.core.report.svg import Drawing, Scale, number, ticks
@@ -127,8 +129,6 @@ def _verdicts(drills: Iterable[Drill]) -> str:
 
 def trend_view(trend: Trend) -> TrendView:
     """Build the charts and the summary of a drill's downtime trend."""
-    from markupsafe import Markup
-
     comparison, own = trend.comparison, [record for record in trend.records if record.run in trend.own]
     if not trend.records:
         summary, tone = "no write downtime has been measured yet", ""

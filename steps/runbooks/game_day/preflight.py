@@ -13,6 +13,10 @@ from steps.core.errors import Refused
 from steps.core.log import log
 from steps.core.text import DRY_RUN, counted
 from steps.runbooks.game_day.options import PreflightOptions
+lazy from steps.cluster.model.labels import DRILLS_LABEL
+lazy from steps.cluster.model.policy.settings import is_switched_off
+lazy from steps.drills.facts import kill_switch_message, read_kill_switch
+lazy from steps.runbooks.game_day import plan
 
 
 @dataclass(frozen=True)
@@ -23,10 +27,6 @@ class GameDayPreflightOutputs(ApprovalOutputs):
 @step("game-day-preflight", "preflight")
 def game_day_preflight(options: PreflightOptions) -> GameDayPreflightOutputs:
     """Check the list of drills and the cluster, and show the plan. A dry run ends after this step."""
-    from steps.cluster.model.labels import DRILLS_LABEL
-    from steps.cluster.model.policy.settings import is_switched_off
-    from steps.drills.facts import kill_switch_message, read_kill_switch
-    from steps.runbooks.game_day import plan
     from steps.runbooks.game_day.steady_state import check_steady_state
 
     namespace, cluster = options.namespace, options.cluster

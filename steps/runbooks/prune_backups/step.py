@@ -40,6 +40,7 @@ from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import Text
 from steps.core.text import join_names
+lazy from steps.cluster.model import client
 
 ANNOTATION = "tiphys.dev/prune-backups"
 """InnoDBCluster annotation that holds the cluster's retention rules, such as ``keep-daily=14 keep-monthly=12``."""
@@ -109,7 +110,6 @@ def prune_backups(options: PruneBackupsOptions) -> PruneBackupsOutputs:
     verification, and any that is being read. Omitted rules come from the cluster's annotation tiphys.dev/prune-backups,
     or from its last value if it has disappeared. Data of other installations is kept unless it is adopted.
     """
-    from steps.cluster.model import client
     from steps.cluster.model.policy.declared import with_declared
 
     namespace, cluster, dry_run = options.namespace, options.cluster, options.dry_run

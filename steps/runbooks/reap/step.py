@@ -57,6 +57,7 @@ from steps.orchestration.stuck.unscheduled import unscheduled_drills
 from steps.runbooks.reap import dead_letters
 from steps.runbooks.reap.memoized_runs import is_stuck
 from steps.runbooks.reap.run_history import store_records
+lazy from steps.migration.ending import maintain
 
 SCRATCH_TIMEOUT = 60.0
 """Timeout for deleting one scratch cluster, in addition to its pods' grace period.
@@ -314,8 +315,6 @@ class _Reaper:
 
     def maintain_moves(self) -> None:
         for cluster in filter(last_move, self.found.clusters):
-            from steps.migration.ending import maintain  # The import is slow, and few runs need it.
-
             with self.errors.collect(cluster=cluster.name, what="move"):
                 maintain(self.kube, cluster.name)
 

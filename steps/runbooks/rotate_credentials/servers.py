@@ -3,6 +3,8 @@
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
+lazy import mysql.connector
+
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, refuses_statement, session
 from steps.clients.mysql.password_hash import hash_like, matches
@@ -141,8 +143,6 @@ def _read(connection: Connection, user: str) -> list[StoredAccount]:
 
 def _alter(connection: Connection, clause: str, accounts: Sequence[Sequence[str]]) -> None:
     """Change several accounts atomically. IF EXISTS keeps a server without one of them from stopping replication."""
-    import mysql.connector
-
     if not accounts:
         return
     statement = "ALTER USER IF EXISTS " + ", ".join([clause] * len(accounts))

@@ -45,6 +45,12 @@ from steps.undo.request import (
     Request,
 )
 from steps.undo.result import Result, Verdict
+lazy from steps.backups.binlogs.archive.layout import archives_of
+lazy from steps.backups.encryption import Keyring
+lazy from steps.clients.s3.bucket import Bucket
+lazy from steps.undo.report import write_reports
+lazy from steps.undo.run import undo
+lazy from steps.undo.scratch import scratch_on_demand
 
 NAME = "undo-transaction"
 GTIDS = Text("a GTID set", "A-Za-z0-9_:,-", 100_000, form="gtids")
@@ -209,11 +215,6 @@ def undo_transaction(options: UndoOptions) -> UndoOutputs:
 
 
 def _undo(kube: Kube, resource: Cluster, request: Request) -> Result:
-    from steps.backups.binlogs.archive.layout import archives_of
-    from steps.backups.encryption import Keyring
-    from steps.clients.s3.bucket import Bucket
-    from steps.undo.run import undo
-    from steps.undo.scratch import scratch_on_demand
 
     name, credentials = resource.name, root_credentials(kube, resource)
 
@@ -265,8 +266,6 @@ def _next_steps(result: Result, options: UndoOptions) -> Iterator[Advice]:
 
 def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
     """Write the reports and return the outputs. Raise an error instead if the undo was refused or is incomplete."""
-    from steps.undo.report import write_reports
-
     html, data = write_reports(result, namespace, outputs_folder())
     (conflicts := outputs_folder() / CONFLICTS_FILE).touch()
     (updated := outputs_folder() / UPDATED_FILE).touch()

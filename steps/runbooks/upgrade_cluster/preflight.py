@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass, replace
 from datetime import timedelta
-from typing import TYPE_CHECKING
 
 from steps.backups.physical.seeding.requirements import version_problems
 from steps.clients.kube.metadata import Meta
@@ -27,9 +26,7 @@ from steps.runbooks.upgrade_cluster.compatibility import ACCEPTABLE, findings
 from steps.runbooks.upgrade_cluster.plan import UpgradePlan
 from steps.runbooks.upgrade_cluster.revert import sync_refusals
 from steps.runbooks.upgrade_cluster.survey import inspect_servers, server_versions
-
-if TYPE_CHECKING:
-    from steps.backups.catalog.model import Catalog
+lazy from steps.backups.catalog.model import Catalog
 
 
 @dataclass(frozen=True)

@@ -2,6 +2,8 @@
 
 import re
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.ddl_reader import create_table, table_shape
 from steps.backups.loading.adapt import UUID_COLUMN
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
@@ -14,8 +16,6 @@ from steps.sql_import.reading.tables import CONVERTED_ENGINES, COUNTER_KEY
 
 def adapt_table(connection: Connection, name: Name, definition: str, found: FileContents) -> None:
     """Give a table a primary key and the engine InnoDB."""
-    import mysql.connector
-
     shape, changes = table_shape(create_table(definition) or ""), {}
     counters = query(connection, f"SHOW COLUMNS FROM {name.sql} WHERE extra LIKE '%auto_increment%'")
     counter = quoted(counters[0][0]) if counters else ""

@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterable
 from contextlib import suppress
 
+lazy import mysql.connector
+
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.tokens import Name
 from steps.sql_import.reading import model, programs, rows, tables
@@ -54,7 +56,6 @@ class ScriptSession:
             self.notes[""] = Note("The file ends inside a transaction, which is rolled back as with mysql", line)
 
     def _run(self, head: Head) -> None:
-        import mysql.connector
 
         name = head.names[0] if head.names else Name()
         self.lines.setdefault(name, head.raw.line)

@@ -13,6 +13,11 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+lazy import boto3
+lazy from boto3.exceptions import Boto3Error
+lazy from botocore.config import Config
+lazy from botocore.exceptions import BotoCoreError, ClientError
+
 from steps.clients.kube.bodies import decode_secret
 from steps.clients.s3.settings import ca_bundle_path
 from steps.core.polling import poll
@@ -51,9 +56,6 @@ def s3_client(
     ca_bundle: str = "",
 ) -> Any:
     """Return a boto3 client that bypasses proxies and uses path-style addressing, so that it needs no DNS."""
-    import boto3
-    from botocore.config import Config
-
     return boto3.client(
         "s3",
         endpoint_url=endpoint,
@@ -127,9 +129,6 @@ async def _with_retries(subject: str, operation: Callable[[], None], timeout: fl
     Raises:
         ArtifactError: S3 rejected the request or was still unavailable at the timeout.
     """
-    from boto3.exceptions import Boto3Error
-    from botocore.exceptions import BotoCoreError, ClientError
-
     attempts = poll(timeout, _RETRY_INTERVAL)
     reported = False
     async for _ in attempts:

@@ -9,6 +9,11 @@ import secrets
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+lazy from cryptography import x509
+lazy from cryptography.hazmat.primitives import hashes, serialization
+lazy from cryptography.hazmat.primitives.asymmetric import ec
+lazy from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
 from tiphys.local.process.files import locked, write_whole
 from tiphys.local.process.settings import Settings
 
@@ -45,11 +50,6 @@ def ensure_certificate(settings: Settings) -> tuple[Path, Path]:
 
 
 def _self_signed(address: str) -> tuple[str, str]:
-    # Import `cryptography` lazily, because it takes 0.1 s to load and is needed only once per platform.
-    from cryptography import x509
-    from cryptography.hazmat.primitives import hashes, serialization
-    from cryptography.hazmat.primitives.asymmetric import ec
-    from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "tiphys local API server")])

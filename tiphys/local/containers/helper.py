@@ -9,6 +9,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+lazy import urllib3
+lazy from kubernetes.client.configuration import Configuration
+
 from steps.clients.kube.api import Object
 from steps.clients.kube.connection import CONNECT_SECONDS, Connection
 from steps.clients.kube.errors import Unreachable
@@ -45,7 +48,6 @@ class _PodConnection(Connection):
     """
 
     def __init__(self, api: Access) -> None:
-        import urllib3
 
         self._access = api
         self._pool = urllib3.PoolManager(ssl_context=api.tls(), retries=False)
@@ -53,8 +55,6 @@ class _PodConnection(Connection):
     @property
     def settings(self) -> Any:
         """The same settings for the official client, which `Kube.execute` uses."""
-        from kubernetes.client.configuration import Configuration
-
         authority = self._access.authority
         return Configuration(host=self.host, ssl_ca_cert=str(authority) if authority else None)
 
@@ -70,7 +70,6 @@ class _PodConnection(Connection):
         return {name.lower(): value for name, value in self._access.headers().items()}
 
     def _send(self, method: str, url: str, headers: dict[str, str], body: Any, seconds: float | None) -> Any:
-        import urllib3
 
         timeout = urllib3.Timeout(connect=CONNECT_SECONDS, read=seconds)
         return self._pool.request(method, url, headers=headers, json=body, timeout=timeout, preload_content=False)

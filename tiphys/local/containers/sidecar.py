@@ -20,6 +20,8 @@ from tiphys.local.innodbcluster.accounts import (
 )
 from tiphys.local.innodbcluster.metadata import SCHEMA
 from tiphys.local.innodbcluster.sql import Session, SqlError
+lazy from tiphys.local.containers import init_db
+lazy from tiphys.local.innodbcluster.backup_spec import CloneSpec, parse_init
 
 _IN_GROUP = (
     "SELECT COUNT(*) FROM performance_schema.replication_group_members WHERE member_state IN ('ONLINE', 'RECOVERING')"
@@ -91,8 +93,6 @@ def _load_dump(kube: PodsKube, pod: str, root: Account, admin: Account, recovery
     # Import the dump loader lazily, so that a sidecar with no `initDB` data to load does not depend on it.
     if not (cluster["spec"].get("initDB") and pod.endswith("-0")):
         return
-    from tiphys.local.containers import init_db
-    from tiphys.local.innodbcluster.backup_spec import CloneSpec, parse_init
 
     spec = parse_init(cluster)
     if spec is None or not init_db.needs_dump(cluster, pod):

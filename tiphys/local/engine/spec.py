@@ -1,7 +1,7 @@
 """Resolution of a Workflow's effective spec, its parameter values and its template references."""
 
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, cast
 
 from steps.clients.kube.api import Object
 from tiphys.local.engine.model import SpecError, merged, text_of
@@ -31,7 +31,7 @@ def execution_spec(workflow: Object, lookup: Lookup) -> Object:
         spec = effective
     if errors:
         raise SpecError("; ".join(errors))
-    spec = without_nulls(spec)
+    spec = cast(Object, without_nulls(spec))
     names = [template["name"] for template in spec.get("templates") or []]
     if not spec.get("entrypoint"):
         raise SpecError("spec.entrypoint: missing; set it to the name of the first template to run")

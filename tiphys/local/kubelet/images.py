@@ -9,6 +9,7 @@ from typing import Any
 from tiphys.local.kubelet.environment import expand
 from tiphys.local.process.launch import Launch, LaunchError
 from tiphys.local.process.settings import Settings, step_program
+lazy from tiphys.local.containers import images
 
 STEP = "/tiphys/step:"
 MYSQL = "container-registry.oracle.com/mysql/community-"
@@ -84,9 +85,6 @@ def launch(
             )
         return Launch(resolved["command"] + resolved["args"])
     if image.startswith(MYSQL):
-        # Import `containers.images` lazily, because only pods with MySQL images need it.
-        from tiphys.local.containers import images
-
         return images.launch(resolved, dict(pod), dict(mounts), home)
     raise UnknownImage(image)
 

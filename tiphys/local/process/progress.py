@@ -5,6 +5,10 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
+# Image builds that download MySQL have no terminal, and do not have rich installed.
+lazy from rich.console import Console
+lazy from rich.progress import BarColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
+
 Report = Callable[[str, float | None], None]
 """Progress callback. It receives the current activity and the completed fraction (0 to 1, or None if unknown)."""
 
@@ -26,9 +30,6 @@ def shown(title: str, steps: float = 0.25) -> Iterator[Report]:
     if not sys.stderr.isatty():
         yield _log_reporter(title, steps)
         return
-    # Import rich lazily. Image builds that download MySQL have no terminal and do not have rich installed.
-    from rich.console import Console
-    from rich.progress import BarColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 
     bar = Progress(
         SpinnerColumn(),

@@ -6,6 +6,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+lazy from botocore.exceptions import ClientError
+
 from tiphys.local.api.object_store import s3_client
 from tiphys.local.process.files import locked, write_whole
 from tiphys.local.process.settings import Settings
@@ -52,8 +54,6 @@ def list_bucket(credentials: Credentials) -> None:
     Raises:
         botocore.exceptions.BotoCoreError, ClientError: The server did not respond or rejected the request.
     """
-    from botocore.exceptions import ClientError
-
     client = credentials.client()
     try:
         client.list_objects_v2(Bucket=credentials.bucket, MaxKeys=1)

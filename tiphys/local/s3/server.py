@@ -7,6 +7,8 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
+lazy from botocore.exceptions import BotoCoreError, ClientError
+
 from steps.core.polling import poll
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
@@ -121,8 +123,6 @@ async def _serve(program: Program, message: str, settings: Settings, credentials
 
 async def _wait_until_ready(credentials: Credentials) -> str:
     """Poll the server until it can list the bucket. Return an empty string, or the last error on timeout."""
-    from botocore.exceptions import BotoCoreError, ClientError
-
     async for _ in poll(START_SECONDS, interval=0.1):
         try:
             await asyncio.to_thread(list_bucket, credentials)

@@ -5,6 +5,8 @@ import struct
 from dataclasses import dataclass
 from functools import cache
 
+lazy from mysql.connector.charsets import MYSQL_CHARACTER_SETS
+
 from steps.clients.mysql.binlog.events import HEADER, QUERY, Event, event_body, new_event
 
 _POST_HEADER = struct.Struct("<IIBHH")
@@ -113,7 +115,6 @@ def _read_status(data: bytes) -> dict[int, int]:
 
 
 def _charset(collation: int) -> str:
-    from mysql.connector.charsets import MYSQL_CHARACTER_SETS
 
     known = MYSQL_CHARACTER_SETS[collation] if collation < len(MYSQL_CHARACTER_SETS) else None
     return known[0] if known else ""

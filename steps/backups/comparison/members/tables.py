@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import groupby
 
+lazy import mysql.connector
+
 from steps.backups.comparison.checksums import (
     MAX_ROWS,
     RANGE_BYTES,
@@ -90,8 +92,6 @@ class Batch:
 
     def _compare_tables(self, selection: Selection) -> Iterator[None]:
         """Compare the remaining tables, and yield at each point from which a later batch can continue."""
-        import mysql.connector
-
         state, collations = self.state, read_collations(self.views.primary)
         listed = self.views.each(partial(list_tables, selection=selection))
         remaining = sorted({table for tables in listed.values() for table in tables if list(table) >= state.table})

@@ -17,6 +17,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+lazy import mysql.connector
+
 from steps.backups.binlogs.members import parse_owned
 from steps.backups.dump_format.row_reader import SESSION_SQL
 from steps.backups.dumping.applier_hold import ApplierHold, applier_hold, next_gtid
@@ -66,8 +68,6 @@ class Reader:
 
     def unlock_tables(self) -> None:
         """Release the tables' metadata locks. Raise Temporary if the view's transaction has ended."""
-        import mysql.connector
-
         try:
             query(self.connection, "ROLLBACK TO SAVEPOINT unlocked")
         except mysql.connector.Error as error:
@@ -130,8 +130,6 @@ def _on_each[Result](
     pool: ThreadPoolExecutor, readers: Sequence[Reader], work: Callable[[Reader], Result]
 ) -> list[Result]:
     """Run `work` for each reader in parallel. Raise the first error only after all connections are idle again."""
-    import mysql.connector
-
     futures = [pool.submit(work, reader) for reader in readers]
     for reader, error in zip(readers, [future.exception() for future in futures], strict=True):
         if isinstance(error, mysql.connector.Error):

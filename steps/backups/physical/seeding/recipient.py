@@ -5,6 +5,8 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 
+lazy import mysql.connector
+
 from steps.backups.dump_format.manifest import Manifest
 from steps.backups.loading.disabled_events import alter_event, read_events
 from steps.backups.loading.rows import Target
@@ -76,8 +78,6 @@ def watch_clone(connection: Connection, donor: str, on_failure: Callable[[str], 
     Raises:
         StepError: The server rejected the backup.
     """
-    import mysql.connector
-
     clone = read_clone_status(connection)
     if clone.state == IN_PROGRESS and donor and clone.source != donor:
         # Kill the earlier attempt's clone, which would otherwise retry its donor's address for five minutes.
@@ -122,8 +122,6 @@ def undo_replica_role(connection: Connection) -> None:
     Raises:
         Temporary: Group Replication is starting or stopping.
     """
-    import mysql.connector
-
     actions = "SELECT name, event FROM performance_schema.replication_group_member_actions WHERE NOT enabled"
     # The table does not exist until the operator has installed the Group Replication plugin on a new server.
     for action in query_metadata(connection, actions):

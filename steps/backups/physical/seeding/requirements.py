@@ -4,6 +4,8 @@ import platform
 from collections.abc import Collection, Mapping
 from typing import Any
 
+lazy from kubernetes.utils.quantity import parse_quantity
+
 from steps.backups.dump_format.manifest import Manifest
 from steps.backups.dump_format.source_settings import DEFAULTS, FULL_TEXT, LIMITS, RESULTS, TRANSACTION_LIMIT
 from steps.backups.loading.settings_plan import as_parameter, differences, scheduler_setting
@@ -95,8 +97,6 @@ def spec_problems(manifest: Manifest, spec: Mapping[str, Any], architectures: Co
     Args:
         architectures: The CPU architectures of the Kubernetes nodes.
     """
-    from kubernetes.utils.quantity import parse_quantity
-
     recording = Recording.of(manifest)
     problems = version_problems(manifest.server_version, str(spec.get("version", "")))
     system, machine = (recording.settings[f"version_compile_{part}"] for part in ("os", "machine"))

@@ -5,6 +5,8 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 from typing import Any
 
+lazy import yaml
+
 from steps.cluster.model.policy.mirror import declared_mirror
 from steps.core.yaml_mistakes import yaml_mistake
 
@@ -85,7 +87,6 @@ def parse_declaration(text: str) -> Declaration:
 
 
 def _parse(text: str) -> Declaration:
-    import yaml
 
     declaration = Declaration()
     try:

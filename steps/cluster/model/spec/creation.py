@@ -6,6 +6,8 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+lazy from cryptography import x509
+
 from steps.clients.kube.errors import Invalid
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
@@ -220,8 +222,6 @@ def certificate_problem(kube: Kube, spec: dict[str, Any], cluster: str, servers:
 
 def host_names(pem: bytes) -> list[str]:
     """Return a certificate's DNS names, or its common name if it has none. Raise ValueError if it is malformed."""
-    from cryptography import x509
-
     certificate = x509.load_pem_x509_certificate(pem)
     names = [
         name

@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+lazy import yaml
+
 from steps.clients.kube.api import Object
 from steps.cluster.model.resource import Cluster
 from steps.core.log import log
@@ -132,7 +134,6 @@ def chart_values(spec: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def as_yaml(document: Mapping[str, Any]) -> str:
-    import yaml
 
     class Dumper(yaml.SafeDumper):
         def represent_scalar(self, tag: str, value: Any, style: str | None = None) -> yaml.ScalarNode:

@@ -4,6 +4,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 
+lazy import yaml
+
 from steps.clients.kube.api import Object
 from steps.clients.kube.config_maps import config_map_data
 from steps.clients.kube.fields import invalid_fields
@@ -92,8 +94,6 @@ def read_profiles(kube: Kube, names: str, *, optional: bool = False) -> Profiles
 
 def parse_profile(name: str, text: str) -> Object:
     """Return the spec of a profile, or raise BadParameters."""
-    import yaml
-
     subject = f"The profile {name} in the ConfigMap {PROFILES}"
     if mistake := yaml_mistake(text):
         raise BadParameters(f"{subject} is not valid YAML: {mistake}. Correct it.")

@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+lazy import mysql.connector
+
 from steps.clients.kube.errors import Invalid, NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, connect, literal
 from steps.cluster.model.client import Kube
@@ -95,8 +97,6 @@ class OldServer:
 
     def accepts_login(self, credentials: Credentials) -> bool | None:
         """Return whether an account can log in over the network, or None if the server does not respond."""
-        import mysql.connector
-
         if not self.address:
             return None
         try:

@@ -1,17 +1,16 @@
 """Restores single-primary mode after the run that changed the mode has ended."""
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
+from datetime import datetime
 
 from steps.cluster.locks import multi_primary
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Temporary
 from steps.core.log import log
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from datetime import datetime
-
-    from steps.cluster.model.client import Kube
+lazy from steps.cluster.locks.cluster_lock import ClusterLock, is_stale
+lazy from steps.cluster.model.client import Kube
+lazy from steps.cluster.operations.event_handover import keeping_events
+lazy from steps.cluster.operations.group_mode.switch import roles, to_single
 
 SECONDS = 120.0
 """Timeout for the switch back to single-primary mode."""
@@ -24,8 +23,6 @@ def restore_single_primary(kube: Kube, cluster: Cluster, note: multi_primary.Mul
         Temporary: The group is unreachable or has no majority.
     """
     from steps.cluster.model.credentials import root_credentials
-    from steps.cluster.operations.event_handover import keeping_events
-    from steps.cluster.operations.group_mode.switch import roles, to_single
     from steps.cluster.state.topology import read_topology
 
     name = cluster.name
@@ -50,8 +47,6 @@ def overdue_clusters(
         phases: Phase of every workflow, by name.
         now: The current time, with a time zone.
     """
-    from steps.cluster.locks.cluster_lock import ClusterLock, is_stale
-
     multi = [(cluster, note) for cluster in clusters if (note := multi_primary.read(cluster)) is not None]
     return [
         (cluster, note)

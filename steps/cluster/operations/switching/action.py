@@ -5,6 +5,8 @@ from concurrent.futures import wait
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 
+lazy import mysql.connector
+
 from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.cluster.locks.history import HistoryStore
 from steps.cluster.operations.kill import kill_if_connected
@@ -107,8 +109,6 @@ class GroupAction:
 
     def _end_lock_holders(self, watchers: Mapping[str, Connection], sessions: Sequence[Session]) -> set[object]:
         """End the sessions that keep a member from becoming read-only, and return their `work`."""
-        import mysql.connector
-
         ended = []
         for each in sessions:
             may_end = not each.is_ending and not self.rules.why_spared(each)
@@ -131,8 +131,6 @@ class GroupAction:
 
 def _still_open(watchers: Mapping[str, Connection], earlier: Sequence[Session]) -> list[Session]:
     """Return the open work, or nothing if it cannot be read. An error here must not hide the result of the action."""
-    import mysql.connector
-
     rows = {each.work: each.rows_modified for each in earlier}
     with suppress(mysql.connector.Error):
         return [_with_row_count(each, rows.get(each.work)) for each in read_open_work(watchers)]

@@ -19,6 +19,7 @@ from steps.cluster.state.topology import QUEUES_SQL, Topology, executed_gtids, s
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.errors import StepError
 from steps.core.polling import poll
+lazy from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, read_restores
 
 KEYLESS_SQL = (
     "SELECT CONCAT(t.table_schema, '.', t.table_name) FROM information_schema.tables t"
@@ -156,8 +157,6 @@ def _restores(topology: Topology, credentials: Credentials, timeout: float) -> l
 
 def open_restores(connection: Connection) -> list[OpenRestore]:
     """Return the unfinished restores that are recorded on a server."""
-    from steps.cluster.state.restores.state import ENDED_PHASES, LOCK, read_restores
-
     restores = [restore for restore in read_restores(connection) if restore.phase not in ENDED_PHASES]
     running = bool(restores) and query(connection, "SELECT IS_USED_LOCK(%s)", [LOCK])[0][0] is not None
     return [
