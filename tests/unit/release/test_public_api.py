@@ -3,6 +3,7 @@
 import importlib
 import inspect
 import re
+from enum import EnumType
 from pkgutil import resolve_name
 
 import pytest
@@ -28,7 +29,8 @@ def test_released_names_accept_their_released_parameters():
         value = resolve_name(name)
         if not released:
             continue
-        signature = inspect.signature(value)
+        # An enum reports the signature that creates its members, which is not that of a lookup.
+        signature = inspect.signature(value.__call__ if isinstance(value, EnumType) else value)
         receiver = {"self"} & set(signature.parameters)
         required = [each for each in released if not each.endswith("=")]
         for given in (required, [each.removesuffix("=") for each in released]):

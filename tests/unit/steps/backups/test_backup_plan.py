@@ -102,6 +102,7 @@ def test_adjacent_key_ranges_have_no_gap_or_overlap() -> None:
     for keys in ranges:
         condition = keys.condition(COMPOSITE).replace("_latin1 X'4142'", "'AB'").replace("_latin1 X'42'", "'B'")
         found += database.execute(f"SELECT a, b, c FROM t WHERE {condition} ORDER BY a, b, c").fetchall()
+    database.close()
     assert found == sorted(rows)
 
 
