@@ -109,7 +109,7 @@ def test_host_name_must_be_that_of_a_server_pod(name: str, template: str | None,
 
     def accepts(**details: Any) -> bool:
         sock = Mock(getpeercert=lambda binary_form=False: b"" if binary_form else details)
-        sock._sslobj.get_unverified_chain.return_value = []
+        sock.get_unverified_chain.return_value = []
         with suppress(InterfaceError):
             authority.check(Peer.of(sock, "address", is_router=False))
             return True
