@@ -6,11 +6,12 @@ Connections that verify a CA, and steps in their own process, still use the prod
 import ssl
 
 from steps.clients.mysql.tls import NoCertificate, tls_context
+from steps.clients.tls_socket import TlsSocket
 
 _sessions_by_server = {}
 
 
-class _ResumingSocket(ssl.SSLSocket):
+class _ResumingSocket(TlsSocket):
     """Offers the last session with the same address. A server that has restarted answers with a full handshake."""
 
     def do_handshake(self, block=False):
