@@ -92,7 +92,11 @@ class _Socket(MySQLTCPSocket):
                 raise
             raise self.rejection(f"has a certificate that cannot be verified ({cause.verify_message})") from error
         assert isinstance(self.sock, ssl.SSLSocket)
-        self._trust.check(Peer.of(self.sock, self.address, self._is_router))
+        try:
+            peer = Peer.of(self.sock, self.address, self._is_router)
+        except OSError as error:  # Python skips the handshake if the peer has already reset the connection.
+            raise InterfaceError(errno=errorcode.CR_SERVER_LOST_EXTENDED, values=(self.address, str(error))) from error
+        self._trust.check(peer)
 
     def rejection(self, problem: str) -> Exception:
         peer = "Router" if self._is_router else "server"
