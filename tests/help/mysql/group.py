@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 import subprocess
 import time
 from collections.abc import Iterator
@@ -159,7 +160,10 @@ class Server:
         return "\n".join(path.read_text().splitlines()[-15:]) if path.exists() else "no log yet"
 
     def kill(self) -> None:
-        if self.process is not None:
+        """Kill the server after stopping it. SIGKILL alone can tear a page, because the doublewrite buffer is off."""
+        if self.process is not None and self.process.poll() is None:
+            os.kill(self.process.pid, signal.SIGSTOP)
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
             self.process.kill()
             self.process.wait(60)
 
