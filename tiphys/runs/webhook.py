@@ -103,7 +103,8 @@ def post(url: str, template: str, values: dict[str, str], *, token: str, key: st
                 return _parse_response(response.read(), f"{template}-{key}")
         except urllib.error.HTTPError as error:
             cause: OSError = error
-            problem = f"the webhook rejected the request ({error.code}): {_error_message(error.read())}"
+            with error:
+                problem = f"the webhook rejected the request ({error.code}): {_error_message(error.read())}"
             if error.code == 401:
                 problem += "; each namespace has its own token, so check that --url and -n belong together"
             if error.code == 404:

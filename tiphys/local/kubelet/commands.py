@@ -37,8 +37,8 @@ async def run_command(launch: Launch, seconds: float) -> tuple[int | None, str]:
         # Kill the process group even after a normal exit, because leftover children would keep the output pipe open.
         with suppress(ProcessLookupError, PermissionError):
             os.killpg(process.pid, signal.SIGKILL)
-    await process.wait()
-    output = await reader
+        await process.wait()
+        output = await reader
     return code, output.decode(errors="replace")
 
 

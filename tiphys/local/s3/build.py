@@ -143,7 +143,7 @@ async def _run(argv: list[str], environment: dict[str, str], action: str) -> str
         if process.returncode is None:  # The build was cancelled. Kill the command and its child processes.
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
-            await process.wait()
+            await process.communicate()
     text = output.decode(errors="replace")
     if process.returncode:
         lines = [line for line in text.strip().splitlines() if not line.startswith("go: downloading")]
