@@ -28,6 +28,7 @@ def write_package(path, program):
         archive.addfile(entry)
     with zipfile.ZipFile(path, "w") as package:
         package.writestr(f"pkg-{path.stem}.tar.zst", zstandard.compress(files.getvalue()))
+        package.writestr(f"info-{path.stem}.tar.zst", zstandard.compress(bytes(tarfile.RECORDSIZE)))
     return f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.name}\n"
 
 

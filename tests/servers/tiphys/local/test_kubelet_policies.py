@@ -247,22 +247,12 @@ def test_only_selected_running_local_pods_are_isolated() -> None:
 
 
 def test_missing_ptrace_permission_error_names_the_sysctl(tmp_path: Path) -> None:
-    if os.geteuid() == 0:  # Root is always allowed to use ptrace, so fork a process that runs as another user.
+    if os.geteuid() == 0:  # Root is always allowed to use ptrace, so start a process that runs as another user.
         with socket.create_server(("127.0.0.1", 0)) as listener:
-            reading, writing = os.pipe()
-            ours = os.getpid()
-            if (child := os.fork()) == 0:
-                try:
-                    os.setuid(65534)
-                    tcp_md5.borrow(ours, listener.fileno())
-                except tcp_md5.CannotPartitionError as error:
-                    os.write(writing, str(error).encode())
-                finally:
-                    os._exit(0)
-            os.close(writing)
-            os.waitpid(child, 0)
-            with os.fdopen(reading) as pipe:
-                assert "sysctl -w kernel.yama.ptrace_scope=0" in pipe.read()
+            borrow = f"os.setuid(65534); tcp_md5.borrow({os.getpid()}, {listener.fileno()})"
+            program = f"import os; from tiphys.local.kubelet import tcp_md5; {borrow}"
+            done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120)
+        assert "sysctl -w kernel.yama.ptrace_scope=0" in done.stderr.splitlines()[-1]
     else:
         with pytest.raises(tcp_md5.CannotPartitionError, match="sysctl -w kernel.yama.ptrace_scope=0"):
             tcp_md5.sockets(1)
