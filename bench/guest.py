@@ -35,6 +35,7 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.cluster.health.finding import CRITICAL, WARNING
 from steps.cluster.health.stalls.findings import CHECKS
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.operations.join_guard import guarding_joins
 from steps.cluster.operations.join_guard_event import reconcile_guard_events
@@ -81,7 +82,7 @@ class Site:
         """Take a backup and return its kind. After many changes, a differential becomes a new base."""
         wait_for_a_free_name()
         job = BackupJob(
-            topology=read_topology(self.kube, "demo"),
+            topology=read_topology(ClusterHandle(self.kube, "demo")),
             credentials=ROOT,
             bucket=self.cluster.bucket,
             namespace=self.kube.namespace,
@@ -96,18 +97,18 @@ class Site:
         return "base" if manifest.is_base else kind
 
     def check(self) -> str:
-        problems = {each.check for each in check_one(self.kube, "demo").of(WARNING, CRITICAL)}
+        problems = {each.check for each in check_one(ClusterHandle(self.kube, "demo")).of(WARNING, CRITICAL)}
         return "check with a stall" if problems & {*CHECKS, "sessions"} else "check"
 
     @contextmanager
     def guarded(self) -> Iterator[None]:
         """Run both parts of the join guard."""
         is_free = partial(sql, self.servers[0], "SELECT 1 WHERE IS_FREE_LOCK('tiphys.join_guard')")
-        assert not reconcile_guard_events(self.kube, "demo")
-        with guarding_joins(self.kube, "demo"):
+        assert not reconcile_guard_events(ClusterHandle(self.kube, "demo"))
+        with guarding_joins(ClusterHandle(self.kube, "demo")):
             eventually(lambda: not is_free())
             yield
-        assert not reconcile_guard_events(self.kube, "demo", remove=True)
+        assert not reconcile_guard_events(ClusterHandle(self.kube, "demo"), remove=True)
         eventually(is_free)
 
     def guest(self, name: str, runs: Counter[str]) -> AbstractContextManager[Any]:

@@ -27,6 +27,7 @@ from steps.backups.restoring.primary import wait_for_primary
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.creation.old_volumes import claim_of
 from steps.cluster.state.replication_wait import wait_until_applied
 from steps.cluster.state.topology import read_topology
@@ -39,12 +40,12 @@ RIVALS = ("replicated", *TOOLS)
 
 def primary(platform: Platform, cluster: str) -> tuple[str, Credentials]:
     login = root_credentials(platform.kube, platform.kube.cluster(cluster))
-    return wait_for_primary(platform.kube, cluster, login), login
+    return wait_for_primary(ClusterHandle(platform.kube, cluster, login)), login
 
 
 def checksums(platform: Platform, cluster: str) -> list[object]:
     found: list[object] = []
-    for member in read_topology(platform.kube, cluster).members:
+    for member in read_topology(ClusterHandle(platform.kube, cluster)).members:
         with session(member.address, SERVER_PORT, primary(platform, cluster)[1], read_timeout=PATIENCE) as connection:
             found.append(query(connection, "CHECKSUM TABLE " + ", ".join(table_names(connection))))
     return found
@@ -71,7 +72,7 @@ def deploy_and_load(tool: Tool, dump: Path, platform: Platform, cluster: str) ->
     host, login = primary(platform, cluster)
     tool.load(host, login, dump)
     with session(host, SERVER_PORT, login) as connection:
-        wait_until_applied(read_topology(platform.kube, cluster), login, str(executed(connection)))
+        wait_until_applied(read_topology(ClusterHandle(platform.kube, cluster)), login, str(executed(connection)))
 
 
 def timed(side: Callable[[Platform, str], None], platform: Platform, cluster: str) -> float:

@@ -21,6 +21,7 @@ from steps.backups.restoring.primary import wait_for_primary
 from steps.clients.kube.quantities import amount
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.amounts import MIB
 from steps.cluster.model.spec.sizing import server_size
 from tests.help.cluster.profiles import set_profiles
@@ -67,7 +68,7 @@ class LoadedCluster(Subject):
         self.rows = megabytes * ROWS_PER_MEGABYTE // TABLES
         self.size = self.run("deploy-cluster", servers=1, routers=0, **size)["size"]
         self.login = root_credentials(self.kube, self.kube.cluster(self.name))
-        self.host = wait_for_primary(self.kube, self.name, self.login)
+        self.host = wait_for_primary(ClusterHandle(self.kube, self.name, self.login))
         with self.connect() as connection:
             query(connection, "CREATE DATABASE sbtest")
             query(connection, "CREATE USER sbtest")

@@ -22,6 +22,7 @@ import mysql.connector
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from steps.clients.mysql.connection import query
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.restarts.set_primary import move_primary
 from steps.core.threads import start_daemon
 from tests.help.application.history import Period
@@ -83,7 +84,7 @@ def pause(rounds: int, transaction_seconds: int) -> None:
             if case != "idle_cluster":
                 sessions.hold(old, "BEGIN", "UPDATE stock SET n = n + 1")
             pod = f"demo-{servers.index(new)}"
-            switch = partial(move_primary, kube, "demo", pod, ROOT, running_seconds=transaction_seconds)
+            switch = partial(move_primary, ClusterHandle(kube, "demo", ROOT), pod, running_seconds=transaction_seconds)
             if case == "mysql_function":
                 function = f"group_replication_set_as_primary(@@server_uuid, {transaction_seconds})"
                 switch = partial(sql, new, f"SELECT {function}")

@@ -23,6 +23,7 @@ import click
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.model.client import Kube, connect
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import read_topology
 from steps.drills.faults.evidence import Evidence, FaultTarget, Proof
 from steps.drills.faults.fault import Fault, FaultContext
@@ -107,7 +108,7 @@ def router_pids(kube: Kube, cluster: str, home: Path) -> list[int]:
 
 
 def measured(kube: Kube, cluster: str, run: str, fault: Fault) -> Measurement:
-    facts, context = read_facts(kube, cluster, run)
+    facts, context = read_facts(ClusterHandle(kube, cluster), run)
     return Drill(facts, context, fault, PARAMETERS, by_hand=True).measure()
 
 
@@ -130,7 +131,7 @@ def frozen(kube: Kube, cluster: str, home: Path) -> tuple[dict[str, Any], Result
 def lost(kube: Kube, cluster: str) -> tuple[dict[str, Any], Result]:
     measurement = measured(kube, cluster, "truth-lost", Switchover())
     client, sequence = sorted(measurement.writes(Outcome.ACKNOWLEDGED))[100]
-    primary = read_topology(kube, cluster).primary
+    primary = read_topology(ClusterHandle(kube, cluster)).primary
     assert primary is not None
     credentials = root_credentials(kube, kube.cluster(cluster))
     with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:

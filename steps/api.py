@@ -6,8 +6,10 @@ from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model.client import Kube
 from steps.cluster.model.client import connect as connect_kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.options import RunOptions
-from steps.cluster.state.topology import Member, Topology, read_topology
+from steps.cluster.state import topology
+from steps.cluster.state.topology import Member, Topology
 from steps.core.advice import Advice, Risk, manual, offer
 from steps.core.declare import artifact, option, option_field, parameter, step, target_options
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, TimedOut
@@ -63,3 +65,18 @@ __all__ = [
     "submit",
     "target_options",
 ]
+
+
+def read_topology(
+    kube: Kube, cluster: str, *, credentials: Credentials | None = None, timeout: float = 3.0
+) -> Topology:
+    """Read the current topology of a cluster.
+
+    Args:
+        credentials: An account that exists on every member. Defaults to the cluster's administrator.
+        timeout: Seconds to wait for each member. All members are queried in parallel.
+
+    Raises:
+        BadParameters: The cluster does not exist.
+    """
+    return topology.read_topology(ClusterHandle(kube, cluster, credentials), timeout=timeout)

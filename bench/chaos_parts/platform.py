@@ -14,6 +14,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound, Unreachable
 from steps.clients.kube.workflows import OVER
 from steps.cluster.model.client import Kube, connect
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import Topology, read_topology
 from steps.core.polling import poll
 from tiphys.local.api import client
@@ -95,7 +96,7 @@ class Platform:
 
     def topology(self) -> Topology:
         """Return the group's topology as its members report it."""
-        return read_topology(self.kube, self.cluster)
+        return read_topology(ClusterHandle(self.kube, self.cluster))
 
     def until(self, what: str, check: Callable[[], Any], seconds: float = PATIENCE_SECONDS, pause: float = 0.3) -> Any:
         """Wait until `check` returns a truthy value, and return that value. Raise Stuck on timeout."""

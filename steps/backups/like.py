@@ -10,6 +10,7 @@ from steps.backups.loading.settings_plan import unapplied_settings
 from steps.backups.restore_role import RestoreRole
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.copy import without_production, without_selected_labels
@@ -41,16 +42,16 @@ like = option(
 )
 
 
-def source_for(kube: Kube, like: str, dump: Source, backup: str, *, cluster: str, role: RestoreRole) -> SourceSpec:
+def source_for(cluster: ClusterHandle, like: str, dump: Source, backup: str, *, role: RestoreRole) -> SourceSpec:
     """Return the part of `read_source` that a new cluster in this role may take."""
-    source = read_source(kube, like, dump, backup)
+    source = read_source(cluster.kube, like, dump, backup)
     if role is RestoreRole.COPY:
         source = without_production(source)
-    takes_clients = role is not RestoreRole.COPY and kube.find_cluster(source.name) is None
+    takes_clients = role is not RestoreRole.COPY and cluster.kube.find_cluster(source.name) is None
     if takes_clients:
         return source
-    selectors = [lookup(service, "spec", "selector") or {} for service in kube.all("services")]
-    return without_selected_labels(source, cluster, selectors)
+    selectors = [lookup(service, "spec", "selector") or {} for service in cluster.kube.all("services")]
+    return without_selected_labels(source, cluster.name, selectors)
 
 
 def read_manifest(bucket: Bucket, backup: str) -> Manifest:

@@ -30,7 +30,6 @@ MAX_BYTES = 16_000
 CORRECT_THE_REQUEST = "Correct what the reason names, and start the run again."
 
 _offered: list[Advice | None] = []
-_planned_risks: list[Risk] = []
 
 
 class Risk(StrEnum):
@@ -138,16 +137,6 @@ def take_offered() -> list[Advice] | None:
     taken = [each for each in _offered if each] if _offered else None
     _offered.clear()
     return taken
-
-
-def note_risk(risk: Risk | None) -> None:
-    """Record what the step's plan can cost, for the advice after a dry run. With None, the declaration decides."""
-    _planned_risks[:] = [risk] if risk else []
-
-
-def take_risk() -> Risk | None:
-    """Return and forget the risk that the step has noted."""
-    return _planned_risks.pop() if _planned_risks else None
 
 
 def ranked(advice: Iterable[Advice]) -> list[Advice]:

@@ -26,6 +26,22 @@ SUMMARY = "summary"
 """Output that states the result of a run. Each step replaces that of the step before it."""
 
 
+@dataclasses.dataclass(frozen=True)
+class OutputsWithRisk:
+    """Base class of outputs that say what a dry run's plan can cost, for the advice to run it.
+
+    Attributes:
+        risk: It is not an output of the step. None stands for the worst that the runbook can do.
+    """
+
+    risk: advice.Risk | None = dataclasses.field(default=None, kw_only=True, compare=False, metadata={"hidden": True})
+
+
+def output_fields(outputs: Any) -> list[dataclasses.Field[Any]]:
+    """Return the fields of a dataclass, or of an instance, that are output parameters or artifacts."""
+    return [field for field in dataclasses.fields(outputs) if "hidden" not in field.metadata]
+
+
 def outputs_folder() -> Path:
     """Return the folder for output parameters and artifacts (``STEP_OUTPUTS``), creating it if needed."""
     folder = Path(os.environ.get("STEP_OUTPUTS", OUTPUTS))
@@ -37,7 +53,7 @@ def printable_outputs(outputs: Any) -> dict[str, str]:
     """Return the output parameters as strings, by name. Artifacts are not included."""
     if outputs is None:
         return {}
-    fields = dataclasses.fields(outputs)
+    fields = output_fields(outputs)
     pairs = ((f.name.replace("_", "-"), getattr(outputs, f.name)) for f in fields if "file" not in f.metadata)
     return {name: as_text(value) for name, value in pairs}
 
@@ -49,7 +65,7 @@ def write_outputs(outputs: Any) -> None:
     folder = outputs_folder()
     for name, value in printable_outputs(outputs).items():
         write_output(name, value)
-    for field in dataclasses.fields(outputs):
+    for field in output_fields(outputs):
         if "file" in field.metadata and (source := getattr(outputs, field.name)) is not None:
             target = folder / field.metadata["file"]
             if Path(source).resolve() != target.resolve():

@@ -1,8 +1,7 @@
 """The wait for work whose duration depends on the amount of data. It ends only if the work stalls."""
 
 import math
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from steps.core.log import Progress
@@ -10,18 +9,6 @@ from steps.core.polling import Poll, now
 
 MAX_RESTARTS = 5
 """How often work may start again from zero. After that, it must get further than before to count as progress."""
-
-_renewals: list[Callable[[], None]] = []
-
-
-@contextmanager
-def renewing(renew: Callable[[], None]) -> Iterator[None]:
-    """Call `renew` whenever a wait in the block moves its deadline, so that a lease can last as long as the wait."""
-    _renewals.append(renew)
-    try:
-        yield
-    finally:
-        _renewals.remove(renew)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -61,12 +48,16 @@ class _Work:
 class ProgressWait(Poll):
     """A `Poll` that logs the progress of work. Each advance moves the deadline to at least `stall_seconds` from now.
 
-    With a `stall_seconds` of 0, the deadline is a limit on the total time.
+    With a `stall_seconds` of 0, the deadline is a limit on the total time. Otherwise `renew` is called whenever the
+    deadline moves, so that a lease can last as long as the wait.
     """
 
-    def __init__(self, deadline: float, interval: float, stall_seconds: float = 0) -> None:
+    def __init__(
+        self, deadline: float, interval: float, stall_seconds: float = 0, renew: Callable[[], None] = lambda: None
+    ) -> None:
         super().__init__(deadline, interval)
         self._stall_seconds = stall_seconds
+        self._renew = renew
         self._works: dict[str, _Work] = {}
         self.advanced_at = -math.inf
 
@@ -102,5 +93,4 @@ class ProgressWait(Poll):
     def _extend(self) -> None:
         if self._stall_seconds:
             self.deadline = max(self.deadline, now() + self._stall_seconds)
-            for renew in _renewals:
-                renew()
+            self._renew()

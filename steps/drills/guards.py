@@ -2,8 +2,7 @@
 
 from steps.clients.kube.kubectl import kubectl
 from steps.cluster.locks.cluster_lock import locked_message, read
-from steps.cluster.model.client import Kube
-from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import DRILLS_LABEL
 from steps.cluster.model.move_record import move_refusals
 from steps.cluster.model.policy.declared import read_declarations
@@ -91,31 +90,28 @@ def describe_plan(facts: DrillFacts, fault: Fault, action: str, *, dry_run: bool
     return f"{opening} cluster {facts.cluster}: {action}. {fault.impact}{approval} Checked: {'; '.join(checks)}."
 
 
-def read_facts(
-    kube: Kube, cluster: str, workflow: str, *, allow_outage: bool = False
-) -> tuple[DrillFacts, FaultContext]:
+def read_facts(cluster: ClusterHandle, workflow: str, *, allow_outage: bool = False) -> tuple[DrillFacts, FaultContext]:
     """Read all inputs of the safety checks. Raise BadParameters if the cluster does not exist."""
-    credentials = root_credentials(kube, kube.cluster(cluster))
-    snapshot = read_settled_cluster(kube, cluster, credentials)
-    declarations = read_declarations(kube)
+    snapshot = read_settled_cluster(cluster)
+    declarations = read_declarations(cluster.kube)
     resource = declarations.apply(snapshot.cluster)
     facts = DrillFacts(
-        cluster=cluster,
+        cluster=cluster.name,
         workflow=workflow,
         labels=dict(resource.labels),
-        drills=read_kill_switch(kube),
+        drills=read_kill_switch(cluster.kube),
         topology=snapshot.topology,
         routers_ready=snapshot.ready_routers,
         routers_wanted=resource.router_count,
         lock=read(resource),
         allow_outage=allow_outage,
         pending=[*snapshot.pending.reasons(), *move_refusals(resource, changes_data=False)[0]],
-        comparison=compare_members(snapshot.topology, credentials),
-        declared_refusal=declarations.drill_refusal(cluster),
+        comparison=compare_members(snapshot.topology, cluster.credentials),
+        declared_refusal=declarations.drill_refusal(cluster.name),
         cluster_set=snapshot.cluster_set,
-        namespace=kube.namespace,
+        namespace=cluster.namespace,
     )
-    return facts, FaultContext(kube, cluster, credentials, workflow)
+    return facts, FaultContext(cluster, workflow)
 
 
 def require_safe(facts: DrillFacts, fault: Fault) -> None:

@@ -89,7 +89,7 @@ def run_drill(
     options: MeasureOptions, facts: DrillFacts, context: FaultContext, fault: Fault, stop_reason: StopReason
 ) -> Measurement:
     """Run a drill with the options of its step. Parameters that the step lacks keep their defaults."""
-    endpoint = application_of(context.kube, options)
+    endpoint = application_of(context.cluster.kube, options)
     values: dict[str, Any] = asdict(options) | {"app_url": endpoint.url if endpoint else ""}
     names = values.keys() & {each.name for each in fields(DrillParameters)}
     parameters = DrillParameters(**{name: values[name] for name in names})
@@ -145,13 +145,13 @@ class Drill:
             facts.workflow, fault.name, cluster_lock.now(), rollback_state(target), self._expiry(target)
         )
         # The lock must outlive this step, because `drill-undo` reads it to undo the fault and then releases it.
-        acquire_lock(context.kube, facts.cluster, lock)
+        acquire_lock(context.cluster, lock)
         log("lock-acquired", run=facts.workflow, fault=fault.name, primary=target.pod)
-        with primary.session(context.credentials) as connection:
+        with primary.session(context.cluster.credentials) as connection:
             ledger_table.prepare(connection, facts.workflow)
         self._measurement = Measurement(
             run=facts.workflow,
-            namespace=context.kube.namespace,
+            namespace=context.cluster.namespace,
             cluster=facts.cluster,
             expected=facts.topology.expected,
             fault=fault.name,
@@ -163,17 +163,17 @@ class Drill:
             settings=read_settings(context, primary),
             versions=read_versions(context, primary),
         )
-        self._sampler = GroupSampler(context.kube, facts.cluster, context.credentials, self._clock)
+        self._sampler = GroupSampler(context.cluster, self._clock)
         self._ledger = self._make_ledger()
         self._injection = Injection(
             fault, self._injection_context(), self._measurement, self._clock, hold_seconds=parameters.hold_seconds
         )
         self._heartbeat = Heartbeat(self._clock)
-        self._switch = KillSwitch(context.kube)
+        self._switch = KillSwitch(context.cluster.kube)
         with (
             short_switch_interval(),
-            guarding_joins(context.kube, facts.cluster),
-            keeping_events(context.kube, facts.cluster, seconds=0),
+            guarding_joins(context.cluster),
+            keeping_events(context.cluster, seconds=0),
         ):
             self._heartbeat.start()
             self._switch.start()
@@ -187,7 +187,7 @@ class Drill:
             finally:
                 self._finish()
         if target.preferred_primary:
-            history = HistoryStore(context.kube, facts.cluster, facts.workflow).read()
+            history = HistoryStore(context.cluster, facts.workflow).read()
             self._measurement.ended_sessions = history.ended_sentences()
         if self._measurement.end == "timeout" and self._snapshots:
             self._add_backlogs()
@@ -218,7 +218,9 @@ class Drill:
         for member in topology.members:
             if member.state == RECOVERING:
                 located = replace(member, address=address_of(member.pod))
-                self._measurement.end_reason += f"; {describe_backlog(located, primary, self._context.credentials)}"
+                self._measurement.end_reason += (
+                    f"; {describe_backlog(located, primary, self._context.cluster.credentials)}"
+                )
 
     def _expiry(self, target: FaultTarget) -> str:
         if not self._by_hand:
@@ -242,13 +244,13 @@ class Drill:
         return self._parameters.timeout_seconds or recovery_timeout(self._fault, target)
 
     def _make_ledger(self) -> WorkloadClients:
-        address = self._context.kube.service_address(self._facts.cluster)
-        require_verified_router(address, self._context.credentials)
+        address = self._context.cluster.kube.service_address(self._facts.cluster)
+        require_verified_router(address, self._context.cluster.credentials)
         parameters = self._parameters
         return WorkloadClients(
             self._facts.workflow,
-            Endpoint(address, ROUTER_RW_PORT, self._context.credentials),
-            Endpoint(address, ROUTER_RO_PORT, self._context.credentials),
+            Endpoint(address, ROUTER_RW_PORT, self._context.cluster.credentials),
+            Endpoint(address, ROUTER_RO_PORT, self._context.cluster.credentials),
             self._clock,
             interval=parameters.write_interval_ms / 1000,
             writers=parameters.writers,
@@ -328,7 +330,7 @@ class Drill:
         facts = self._facts
         state = {"target": (target.router or target).pod}
         record = past_runs.PastRun(workflow=facts.workflow, operation=self._fault.name, state=state)
-        if not past_runs.add(self._context.kube, facts.cluster, record, needs_lock=True):
+        if not past_runs.add(self._context.cluster, record, needs_lock=True):
             raise Temporary("Another attempt of this run has injected the fault. A retry of this step ends the drill.")
 
     def _inject_and_watch(self) -> None:
@@ -340,7 +342,9 @@ class Drill:
         proof: Proof | None = None
         recovered_at: float | None = None
         timeout_at = injected_at + self._wait_seconds(target)
-        catch_up = CatchUp(self._sampler.pods.address, self._context.credentials, self._recovery_seconds(target))
+        catch_up = CatchUp(
+            self._sampler.pods.address, self._context.cluster.credentials, self._recovery_seconds(target)
+        )
         # A given timeout is a budget. Outside a workflow, the lock would expire during a longer wait.
         may_extend = not (self._parameters.timeout_seconds or self._by_hand)
         while True:

@@ -5,7 +5,7 @@ import threading
 from collections.abc import Callable
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Connection, Credentials, close, connect, query
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import query_view
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -109,9 +109,9 @@ class PodSampler(threading.Thread):
         failures: Number of failed attempts to read the pods.
     """
 
-    def __init__(self, kube: Kube, cluster: str, clock: Clock, serves: Callable[[str], bool]) -> None:
+    def __init__(self, cluster: ClusterHandle, clock: Clock, serves: Callable[[str], bool]) -> None:
         super().__init__(name="sampler-pods", daemon=True)
-        self._kube, self._cluster, self._clock, self._serves = kube, cluster, clock, serves
+        self._cluster, self._clock, self._serves = cluster, clock, serves
         self._serving: set[tuple[str, str]] = set()
         self._stopped = threading.Event()
         self.samples: list[PodSample] = []
@@ -120,11 +120,9 @@ class PodSampler(threading.Thread):
         self.failures = 0
 
     def sample_all(self) -> None:
-        servers = [pod_sample(0.0, pod, SERVER_CONTAINER) for pod in self._kube.servers(self._cluster)]
+        servers = [pod_sample(0.0, pod, SERVER_CONTAINER) for pod in self._cluster.servers()]
         self.current = self._record_changes(self.current, servers)
-        routers = [
-            self._check_router(pod_sample(0.0, pod, ROUTER_CONTAINER)) for pod in self._kube.routers(self._cluster)
-        ]
+        routers = [self._check_router(pod_sample(0.0, pod, ROUTER_CONTAINER)) for pod in self._cluster.routers()]
         self.routers = self._record_changes(self.routers, routers)
 
     def _check_router(self, router: PodSample) -> PodSample:
@@ -174,10 +172,10 @@ class PodSampler(threading.Thread):
 class GroupSampler:
     """Runs the pod sampler and one member sampler per server. `samples` holds member samples in arrival order."""
 
-    def __init__(self, kube: Kube, cluster: str, credentials: Credentials, clock: Clock) -> None:
-        self.pods = PodSampler(kube, cluster, clock, functools.partial(serves, credentials=credentials))
+    def __init__(self, cluster: ClusterHandle, clock: Clock) -> None:
+        self.pods = PodSampler(cluster, clock, functools.partial(serves, credentials=cluster.credentials))
         self.samples: list[MemberSample] = []
-        self._credentials, self._clock = credentials, clock
+        self._credentials, self._clock = cluster.credentials, clock
         self._members: list[MemberSampler] = []
 
     def start(self) -> None:

@@ -48,14 +48,14 @@ def choose_target(context: FaultContext, fault: Fault, topology: Topology) -> Fa
     """
     primary = primary_of(topology)
     member = fault.target_member(topology) or primary
-    pod = context.kube.get("pods", member.pod)
+    pod = context.cluster.kube.get("pods", member.pod)
     preferred = fault.preferred_primary(context, topology)
     return FaultTarget(
         pod=member.pod,
         server=member.id,
         initial_pod=pod_sample(0.0, pod),
         other_targets=tuple(
-            FaultTarget(other.pod, other.id, pod_sample(0.0, context.kube.get("pods", other.pod)))
+            FaultTarget(other.pod, other.id, pod_sample(0.0, context.cluster.kube.get("pods", other.pod)))
             for other in fault.other_members(topology)
         ),
         outage=fault.outage,
@@ -110,7 +110,7 @@ def read_settings(context: FaultContext, primary: Member) -> dict[str, str]:
     names = ", ".join(f"'{name}'" for name in SETTINGS)
     table = "performance_schema.global_variables"
     sql = f"SELECT variable_name, variable_value FROM {table} WHERE variable_name IN ({names})"
-    with primary.session(context.credentials) as connection:
+    with primary.session(context.cluster.credentials) as connection:
         settings = {str(row[0]): str(row[1]) for row in query(connection, sql)}
         if ttls := sorted(set(_published(connection, "ttl"))):
             settings["router_ttl"] = ttls[-1]
@@ -144,7 +144,7 @@ def read_versions(context: FaultContext, primary: Member) -> dict[str, str]:
     """Return the versions of MySQL, Tiphys and the Routers."""
     versions = {"MySQL": primary.version, "Tiphys": version("tiphys")}
     try:
-        with primary.session(context.credentials) as connection:
+        with primary.session(context.cluster.credentials) as connection:
             rows = query(connection, ROUTER_VERSIONS_SQL)
             if routers := ", ".join(sorted(str(row[0]) for row in rows if row[0])):
                 versions["Router"] = routers

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from steps.cluster.model import client
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.restarts.soundness import warn_of_unsound_members
 from steps.drills.measurement import Measurement
 from steps.drills.workload import verification
@@ -15,5 +16,5 @@ def write_verification(measured: Measurement, folder: Path, *, keep_ledger: bool
     path = folder / FILE
     kube = client.connect(measured.namespace)
     verification.save(verification.verify(kube, measured, keep_ledger=keep_ledger), path)
-    warn_of_unsound_members(kube, measured.cluster)
+    warn_of_unsound_members(ClusterHandle(kube, measured.cluster))
     return path

@@ -9,6 +9,7 @@ from steps.clients.mysql.connection import SERVER_PORT, query
 from steps.clients.mysql.tls import Peer, Trust
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.move_record import Move
 from steps.cluster.model.resource import API_VERSION, KIND, Cluster
 from steps.cluster.model.spec.innodbcluster import new_password
@@ -59,7 +60,7 @@ def administrator_of(kube: Kube, name: str, target: Cluster) -> SourceServer:
 
 def _primary_of(kube: Kube, name: str) -> Target:
     credentials = root_credentials(kube, kube.cluster(name))
-    primary = read_topology(kube, name, credentials=credentials).primary
+    primary = read_topology(ClusterHandle(kube, name, credentials)).primary
     if primary is None:
         raise Refused.because([f"{name} has no primary"], advice=[check_cluster(name, "The source has no primary.")])
     return Target(primary.address, credentials)

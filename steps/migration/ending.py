@@ -15,6 +15,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Connection, query, sessi
 from steps.cluster.locks.record import ClusterLock, read_annotation
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.move_record import Move, Phase, active_move, last_move, update
 from steps.cluster.state.move_channel import CHANNEL
 from steps.cluster.state.restores.recovery import remove_channel
@@ -106,7 +107,7 @@ def open_cluster(kube: Kube, move: Move, primary: Target) -> Move:
     has_cut_over = move.phase == Phase.OPENING
     downtime = round(time.time() - move.frozen_at, 3) if has_cut_over else 0
     log("cluster-opened", cluster=move.cluster)
-    clear_members(kube, move, read_topology(kube, move.cluster, credentials=primary.credentials), has_ended=True)
+    clear_members(kube, move, read_topology(ClusterHandle(kube, move.cluster, primary.credentials)), has_ended=True)
     drop_account(kube, move)
     return update(kube, move, phase=Phase.DONE, downtime=downtime, has_cut_over=has_cut_over)
 
@@ -118,7 +119,7 @@ def settle(kube: Kube, cluster: str, lock: ClusterLock | None = None) -> str:
     if not move or not move.is_cutting_over or (lock and lock.workflow != move.run):
         return ""
     if move.phase == Phase.OPENING:
-        open_cluster(kube, move, find_primary(kube, cluster))
+        open_cluster(kube, move, find_primary(ClusterHandle(kube, cluster)))
         result = f"The cut-over was completed: {cluster} accepts writes, and {move.what_stays_read_only}."
     else:
         result = _unfreeze(kube, move)
@@ -139,22 +140,22 @@ def clear_members(kube: Kube, move: Move, topology: Topology, *, has_ended: bool
                     query(connection, "RESET PERSIST IF EXISTS skip_replica_start")
 
 
-def maintain(kube: Kube, cluster: str) -> None:
+def maintain(cluster: ClusterHandle) -> None:
     """Settle a cut-over that has no run, let former primaries rejoin, and record the lag and a checkpoint."""
-    resource = kube.cluster(cluster)
+    resource = cluster.read()
     if not (move := last_move(resource)):
         return
-    credentials = root_credentials(kube, resource)
-    topology = read_topology(kube, cluster, credentials=credentials)
-    clear_members(kube, move, topology)
+    credentials = root_credentials(cluster.kube, resource)
+    topology = read_topology(cluster.with_credentials(credentials))
+    clear_members(cluster.kube, move, topology)
     if (lock := read_annotation(resource)) and lock.operation == "cut-over":
         return
     if move.is_cutting_over:
-        settle(kube, cluster, ClusterLock(move.run, "cut-over", ""))
+        settle(cluster.kube, cluster.name, ClusterLock(move.run, "cut-over", ""))
     elif move.phase == Phase.FOLLOWING and topology.primary:
         primary = Target(topology.primary.address, credentials)
         with _warning(f"The lag of {cluster} was not recorded"), open_channel(primary, move, patience=60) as channel:
-            channel.record(kube)
+            channel.record(cluster.kube)
 
 
 @contextmanager

@@ -19,7 +19,7 @@ from steps.backups.scratch.likeness import copy_settings, copy_time_zones
 from steps.backups.scratch.records import VerificationRequest, now
 from steps.clients.mysql.connection import query
 from steps.cluster.locks import journal
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.restores.state import read_restores
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -41,23 +41,23 @@ def dump_definitions(
 
 
 @contextmanager
-def scratch_server(kube: Kube, cluster: str, workflow: str, version: str, mode: str) -> Iterator[Target]:
+def scratch_server(cluster: ClusterHandle, workflow: str, version: str, mode: str) -> Iterator[Target]:
     """Start a server like the cluster's. If the step is killed, its retry or `reap` removes it.
 
     Args:
         mode: With "upgrade", `version` takes precedence over the version in the cluster's spec.
     """
-    name = scratch_cluster.scratch_name(cluster, workflow)
-    request = VerificationRequest(workflow, kube.namespace, cluster, "", "", mode, now(), scratch=name)
-    scratch_cluster.remove(kube, name, workflow)
+    name = scratch_cluster.scratch_name(cluster.name, workflow)
+    request = VerificationRequest(workflow, cluster.namespace, cluster.name, "", "", mode, now(), scratch=name)
+    scratch_cluster.remove(cluster.kube, name, workflow)
     try:
         request = replace(request, server_version=version, timeout_seconds=START_SECONDS)
-        scratch_cluster.start_scratch(kube, request, workflow)
-        yield find_primary(kube, name)
+        scratch_cluster.start_scratch(cluster.kube, request, workflow)
+        yield find_primary(ClusterHandle(cluster.kube, name))
     finally:
         try:
-            scratch_cluster.remove(kube, name, workflow)
-            journal.remove(kube, workflow)
+            scratch_cluster.remove(cluster.kube, name, workflow)
+            journal.remove(cluster.kube, workflow)
         except StepError as error:
             log("warning-given", message=f"The CronWorkflow reap will remove the scratch cluster {name}. {error}")
 

@@ -15,6 +15,7 @@ from steps.backups.scratch.load import provide_server, scratch_request
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.locks import journal
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.termination import fail_on_sigterm
@@ -22,9 +23,9 @@ from steps.undo.request import Scratch
 
 
 @contextmanager
-def scratch_on_demand(kube: Kube, bucket: Bucket, cluster: str, workflow: str) -> Iterator[Scratch]:
+def scratch_on_demand(cluster: ClusterHandle, bucket: Bucket, workflow: str) -> Iterator[Scratch]:
     """Yield the means to restore a backup on a scratch server. If the step is killed, `reap` removes that server."""
-    name, is_used = scratch_cluster.scratch_name(cluster, workflow), False
+    name, is_used = scratch_cluster.scratch_name(cluster.name, workflow), False
     background = ThreadPoolExecutor(1)
     removals: list[Future[bool]] = []
 
@@ -35,21 +36,21 @@ def scratch_on_demand(kube: Kube, bucket: Bucket, cluster: str, workflow: str) -
         with fail_on_sigterm():
             wait(removals)
             # The data of an earlier attempt cannot be used, because it may have passed the first transaction.
-            scratch_cluster.remove(kube, name, workflow)
-            request = scratch_request(kube, cluster, workflow, backup, source)
-            provide_server(kube, request, workflow, (source, part) if part else None)
-            return find_primary(kube, name)
+            scratch_cluster.remove(cluster.kube, name, workflow)
+            request = scratch_request(cluster, workflow, backup, source)
+            provide_server(cluster.kube, request, workflow, (source, part) if part else None)
+            return find_primary(ClusterHandle(cluster.kube, name))
 
     def release() -> None:
-        removals.append(background.submit(scratch_cluster.remove, kube, name, workflow))
+        removals.append(background.submit(scratch_cluster.remove, cluster.kube, name, workflow))
 
     try:
-        yield Scratch(bucket, kube.namespace, restore, release)
+        yield Scratch(bucket, cluster.namespace, restore, release)
     finally:
         # The removal below completes one that has failed in the background, and reports its error.
         background.shutdown()
         if is_used:
-            _remove(kube, name, workflow)
+            _remove(cluster.kube, name, workflow)
 
 
 def _remove(kube: Kube, name: str, workflow: str) -> None:

@@ -11,6 +11,7 @@ from steps.clients.kube import cordon
 from steps.clients.kube.errors import Forbidden
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused
 from steps.drills.faults.drain.fault import NAME, uncordon_all
@@ -85,7 +86,9 @@ def test_reap_releases_cordons_and_locks_of_ended_runs_only(
     real: Real, connect_as: Callable[[str], Kube], drained_node: str, nodes: list[str], cluster: str, run: str
 ) -> None:
     kube = connect_as("tiphys-drains")
-    cluster_lock.acquire(kube, cluster, cluster_lock.ClusterLock(run, NAME, cluster_lock.now(), {"node": drained_node}))
+    cluster_lock.acquire(
+        ClusterHandle(kube, cluster), cluster_lock.ClusterLock(run, NAME, cluster_lock.now(), {"node": drained_node})
+    )
     cordon.cordon(kube, drained_node, note(run))
     alive = f"{run}-alive"
     meta = {"name": alive, "namespace": NAMESPACE}
@@ -108,7 +111,7 @@ def test_exit_handler_undoes_only_its_own_run_and_is_idempotent(
     real: Real, drains: Kube, drained_node: str, cluster: str, run: str
 ) -> None:
     cluster_lock.acquire(
-        drains, cluster, cluster_lock.ClusterLock(run, NAME, cluster_lock.now(), {"node": drained_node})
+        ClusterHandle(drains, cluster), cluster_lock.ClusterLock(run, NAME, cluster_lock.now(), {"node": drained_node})
     )
     cordon.cordon(drains, drained_node, note(run))
     roll_back_run.function(namespace=NAMESPACE, cluster=cluster, workflow="another", keep_ledger=True)

@@ -10,6 +10,7 @@ import pytest
 from steps.clients.kube import cordon
 from steps.clients.kube.pods import why_not_ready
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError
 from steps.drills.faults.drain.eviction import (
@@ -51,7 +52,7 @@ def narrowed(found: NodeInventory, namespaces: Sequence[str]) -> NodeInventory:
 
 def fault_arguments(kube: Kube, cluster: str) -> tuple[FaultContext, FaultTarget]:
     pod = f"{cluster}-0"
-    return FaultContext(kube, cluster, login_as("root", "unused")), FaultTarget(
+    return FaultContext(ClusterHandle(kube, cluster, login_as("root", "unused"))), FaultTarget(
         pod, "uuid-0", PodSample(0.0, pod, "uid")
     )
 
@@ -112,14 +113,14 @@ def test_drain_evicts_skips_or_refuses_each_kind_of_pod(
     )
     before = {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in real.pods(namespace)}
 
-    strict = inspect_node(drains, servers, group(servers), DrainOptions(run))
+    strict = inspect_node(ClusterHandle(drains, servers), group(servers), DrainOptions(run))
     assert (strict.node, strict.servers, strict.missing_permissions) == (drained_node, [f"{servers}-0"], [])
     refused = {kind(decision.pod): decision.why for decision in by_action(strict, namespace)[Action.REFUSE]}
     assert set(refused) == {"scratch", "lone"}
     assert "emptyDir scratch" in refused["scratch"] and "no controller" in refused["lone"]
 
     options = DrainOptions(run, empty_dir=True, unmanaged=True)
-    permissive = inspect_node(drains, servers, group(servers), options)
+    permissive = inspect_node(ClusterHandle(drains, servers), group(servers), options)
     decisions = by_action(permissive, namespace)
     assert not decisions[Action.REFUSE]
     skipped = {kind(decision.pod): decision.why for decision in decisions[Action.SKIP]}
@@ -210,7 +211,7 @@ def test_inventory_predicts_where_evicted_pods_can_be_scheduled(
         before = {name: real.running(namespace, name, 1)[0]["metadata"]["uid"] for name in ("bound", "free")}
         with real.allow_nodes(nodes[1:], run):
             options = DrainOptions(run)
-            found = inspect_node(drains, servers, group(servers), options)
+            found = inspect_node(ClusterHandle(drains, servers), group(servers), options)
             assert found.unmovable_claims == {before["bound"]: ["data"]}
             assert found.alternative_nodes[before["bound"]] == [] and sorted(
                 found.alternative_nodes[before["free"]]
@@ -255,7 +256,7 @@ def test_blocking_budget_is_named_in_the_timeout_error(
         wait_for(lambda: real.get("pdb", f"{run}-holds").get("status", {}).get("expectedPods"), "the budget's status")
         uid = real.get("pod", f"{servers}-0")["metadata"]["uid"]
         options = DrainOptions(run, eviction_seconds=4)
-        found = inspect_node(drains, servers, group(servers), options)
+        found = inspect_node(ClusterHandle(drains, servers), group(servers), options)
         assert budget_summary(found) == [(f"{NAMESPACE}/{run}-holds", 0, 1)]
         fault = DrainNode(narrowed(found, [NAMESPACE]), options)
         with pytest.raises(StepError, match=f"was not empty after 4 s: pod {NAMESPACE}/{servers}-0: .*{run}-holds"):
@@ -303,7 +304,9 @@ def test_abort_stops_waiting_for_a_slow_pod(
     real.apply(workload("Deployment", "slow", namespace, pod_spec(run, end=60, grace=90)))
     real.running(namespace, "slow", 1)
     options = DrainOptions(run)
-    fault = DrainNode(narrowed(inspect_node(drains, servers, group(servers), options), [namespace]), options)
+    fault = DrainNode(
+        narrowed(inspect_node(ClusterHandle(drains, servers), group(servers), options), [namespace]), options
+    )
     with ThreadPoolExecutor(1) as pool:
         injecting = pool.submit(fault.inject, *fault_arguments(drains, servers))
         wait_for(lambda: [pod for pod in real.pods(namespace, "slow") if is_terminating(pod)], "the pod's eviction")

@@ -32,7 +32,7 @@ from steps.core import own_pod, template_version
 from steps.core.declare import INPUTS, StepCommand
 from steps.core.digests import digest_variable
 from steps.core.optional_reports import VARIABLE as OPTIONAL_REPORTS
-from steps.core.outputs import OUTPUTS, PLAN, UNCHANGED, digest_output
+from steps.core.outputs import OUTPUTS, PLAN, UNCHANGED, digest_output, output_fields
 from steps.core.submission import UI_VARIABLE
 from steps.orchestration.notify.settings import UI_SETTING
 from workflows.building import sizes
@@ -219,7 +219,7 @@ def artifact_name(file: str) -> str:
 
 
 def _output_fields(command: StepCommand) -> list[dataclasses.Field[object]]:
-    return list(dataclasses.fields(command.outputs)) if command.outputs else []
+    return output_fields(command.outputs) if command.outputs else []
 
 
 def _output_parameters(command: StepCommand) -> list[Parameter]:

@@ -15,6 +15,7 @@ from steps.clients.kube.pods import address_of, name_of
 from steps.clients.kube.quantities import quantity
 from steps.clients.mysql.connection import QUOTED_NAME, SERVER_PORT, Credentials, query, session
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.facts.read_volumes import parse_df
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -46,12 +47,12 @@ def sort_bytes(definition: str, keys: Iterable[str], rows: int, data_bytes: int)
     return 2 * rows * sum(entry_bytes(key) + primary + _ENTRY_OVERHEAD for key in keys)
 
 
-def read_sort_room(kube: Kube, cluster: str, credentials: Credentials) -> int:
+def read_sort_room(cluster: ClusterHandle) -> int:
     """Return the bytes that every server can use for sorting, or 0 if that is unknown."""
     try:
-        pods = kube.servers(cluster)
+        pods = cluster.servers()
         per_node = Counter(pod["spec"].get("nodeName") for pod in pods)
-        return min(_room(kube, pod, credentials, per_node[pod["spec"].get("nodeName")]) for pod in pods)
+        return min(_room(cluster.kube, pod, cluster.credentials, per_node[pod["spec"].get("nodeName")]) for pod in pods)
     except StepError as error:
         log("warning-given", message=f"The indexes of large tables are not deferred, which is slower: {error}")
         return 0

@@ -8,9 +8,8 @@ from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading.appliers import ApplierWatch
 from steps.backups.loading.rows import Target
 from steps.backups.loading.unlogged import purge_binary_logs
-from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.policy.declared import may_be_on
 from steps.cluster.model.spec import gitops
@@ -54,8 +53,8 @@ def is_worth_cloning(plan: RestorePlan, replayed: int = 0) -> bool:
 class LoneServer:
     """Tracks whether a new cluster still has only one server and can therefore load rows without binary logging."""
 
-    def __init__(self, kube: Kube, cluster: str, bucket: Bucket) -> None:
-        self._kube, self._cluster = kube, cluster
+    def __init__(self, cluster: ClusterHandle, bucket: Bucket) -> None:
+        self._cluster = cluster
         self._lock = threading.Lock()
         self._checked = time.monotonic()
         self._alone = self._has_one_server() and not self._has_recovery_point(bucket)
@@ -70,12 +69,12 @@ class LoneServer:
             if self._alone and (now := time.monotonic()) >= self._checked + RECHECK_SECONDS:
                 self._checked, self._alone = now, self._has_one_server()
                 if not self._alone:
-                    log("binlog-resumed", cluster=self._cluster)
+                    log("binlog-resumed", cluster=self._cluster.name)
             return self._alone
 
     def _has_one_server(self) -> bool:
         try:
-            resource, pods = self._kube.cluster(self._cluster), self._kube.servers(self._cluster)
+            resource, pods = self._cluster.read(), self._cluster.servers()
         except Temporary:
             return False
         return resource.server_count == len(pods) == 1 and not resource.spec.get("readReplicas")
@@ -85,38 +84,40 @@ class LoneServer:
 
         If it does, point-in-time recovery from that backup needs every later transaction in the binary log.
         """
-        resource = self._kube.cluster(self._cluster)
-        if not may_be_on(self._kube, resource, BINLOGS_LABEL):
+        resource = self._cluster.read()
+        if not may_be_on(self._cluster.kube, resource, BINLOGS_LABEL):
             return False
         created = resource.created_at
-        return any(backup.cluster == self._cluster and backup.begin >= created for backup in finished_backups(bucket))
+        return any(
+            backup.cluster == self._cluster.name and backup.begin >= created for backup in finished_backups(bucket)
+        )
 
 
-def grow(kube: Kube, cluster: str, primary: Target, servers: int) -> int:
+def grow(cluster: ClusterHandle, primary: Target, servers: int) -> int:
     """Scale a restored single-server cluster to `servers`, wait for them, and return the number of ONLINE members.
 
     Raises:
         TimedOut: The servers stopped making progress.
     """
-    resource = kube.cluster(cluster)
+    resource = cluster.read()
     if resource.server_count == 1 < servers:
         with primary.session() as connection:
             purge_binary_logs(connection)
         patch = growth_patch(resource, servers)
-        gitops.announce(kube.patch_cluster(cluster, patch), patch["spec"])
-        log("cluster-changed", cluster=cluster, patch=patch)
-    joined = wait_for_members(kube, cluster, primary.credentials)
+        gitops.announce(cluster.patch(patch), patch["spec"])
+        log("cluster-changed", cluster=cluster.name, patch=patch)
+    joined = wait_for_members(cluster.with_credentials(primary.credentials))
     for pod in unconfigured_servers(joined.cluster):
-        configure_server(kube, joined.topology, pod, primary.credentials)
+        configure_server(cluster.kube, joined.topology, pod, primary.credentials)
     return joined.topology.online
 
 
-def wait_for_members(kube: Kube, cluster: str, credentials: Credentials) -> ClusterSnapshot:
+def wait_for_members(cluster: ClusterHandle) -> ClusterSnapshot:
     """Wait until all servers and Routers of a restored cluster are ready."""
-    resource, cloned = kube.cluster(cluster), ClonedServers(kube, credentials)
+    resource, cloned = cluster.read(), ClonedServers(cluster.kube, cluster.credentials)
     instances, routers = resource.server_count, resource.router_count
 
-    appliers = ApplierWatch(cluster, lambda: server_addresses(kube.servers(cluster)), credentials)
+    appliers = ApplierWatch(cluster.name, lambda: server_addresses(cluster.servers()), cluster.credentials)
     appliers.extend()  # The cluster is new, so any error comes from its restore.
 
     def unmet(snapshot: ClusterSnapshot) -> str:
@@ -126,9 +127,7 @@ def wait_for_members(kube: Kube, cluster: str, credentials: Credentials) -> Clus
 
     seconds = instances * JOIN_SECONDS
     deadline = polling.now() + seconds
-    pods = [pod_name(cluster, ordinal) for ordinal in range(instances)]
+    pods = [pod_name(cluster.name, ordinal) for ordinal in range(instances)]
     goal = f"restored cluster {cluster}: {instances} members ONLINE"
-    with guarding_joins(kube, cluster):
-        return wait_until(
-            kube, cluster, credentials, unmet, what=goal, deadline=deadline, joining=pods, stall_seconds=seconds
-        )
+    with guarding_joins(cluster):
+        return wait_until(cluster, unmet, what=goal, deadline=deadline, joining=pods, stall_seconds=seconds)

@@ -13,9 +13,9 @@ from steps.backups.loading.unlogged import IsAlone
 from steps.backups.loading.write_set_history import short_history
 from steps.backups.restoring.load import RestoreOutputs
 from steps.backups.restoring.stranded_servers import release_servers
-from steps.clients.mysql.connection import Credentials, query
-from steps.cluster.model.client import Kube
+from steps.clients.mysql.connection import query
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.cluster.operations.dead_sessions import end_dead_sessions
 from steps.cluster.state.cluster_set import require_writable
@@ -35,15 +35,16 @@ PRIMARY_SECONDS = 120.0
 """Timeout per attempt for the group to elect a primary that accepts writes."""
 
 
-def find_primary(kube: Kube, cluster: str) -> Target:
+def find_primary(cluster: ClusterHandle) -> Target:
     """Wait for a primary that accepts writes, and return it as the target of a restore."""
-    resource = kube.cluster(cluster)
-    credentials = root_credentials(kube, resource)
-    primary = wait_for_primary(kube, cluster, credentials)
-    members = read_topology(kube, cluster, credentials=credentials).members
+    resource = cluster.read()
+    credentials = root_credentials(cluster.kube, resource)
+    as_root = cluster.with_credentials(credentials)
+    primary = wait_for_primary(as_root)
+    members = read_topology(as_root).members
     others = tuple(member.address for member in members if member.address and member.address != primary)
-    appliers = ApplierWatch(cluster, lambda: server_addresses(kube.servers(cluster)), credentials)
-    sort_room = partial(read_sort_room, kube, cluster, credentials)
+    appliers = ApplierWatch(cluster.name, lambda: server_addresses(cluster.servers()), credentials)
+    sort_room = partial(read_sort_room, as_root)
     pod = next((member.pod for member in members if member.address == primary), "")
     return Target(
         primary,
@@ -51,20 +52,20 @@ def find_primary(kube: Kube, cluster: str) -> Target:
         others=others,
         appliers=appliers,
         sort_room=sort_room,
-        cluster=cluster,
+        cluster=cluster.name,
         pod=pod,
         is_only_server=resource.server_count == 1 and not others,
     )
 
 
 def on_primary(
-    kube: Kube, cluster: str, work: Callable[[Target], RestoreOutputs], is_alone: IsAlone, *, foreign: bool = False
+    cluster: ClusterHandle, work: Callable[[Target], RestoreOutputs], is_alone: IsAlone, *, foreign: bool = False
 ) -> RestoreOutputs:
     """Run `work` on the primary, retry it after a failover, and wait until all members have applied its changes."""
     before = None
     for attempts_left in reversed(range(ATTEMPTS)):
-        target = replaced(find_primary(kube, cluster), is_alone=is_alone)
-        read = partial(read_topology, kube, cluster, credentials=target.credentials)
+        target = replaced(find_primary(cluster), is_alone=is_alone)
+        read = partial(read_topology, cluster.with_credentials(target.credentials))
         before = before or read()
         try:
             with short_history(target):
@@ -77,7 +78,7 @@ def on_primary(
             if lost:
                 missing = filter(None, [outputs.missing_objects, f"member {lost} (left the group; run check-cluster)"])
                 outputs = replaced(outputs, verdict="incomplete", missing_objects=",".join(missing))
-                offer(check_cluster(cluster, "Find out how to bring the member back."))
+                offer(check_cluster(cluster.name, "Find out how to bring the member back."))
             waited = time.monotonic() - started
             log("restore-applied", seconds=round(waited, 3))
             return replaced(outputs, seconds_applied=round(outputs.seconds + waited, 3), members_online=read().online)
@@ -96,7 +97,7 @@ def wait_for_load(target: Target, read: Callable[[], Topology], before: Topology
     return wait_for_members(read, before, target.credentials, gtids, failures)
 
 
-def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds: float = PRIMARY_SECONDS) -> str:
+def wait_for_primary(cluster: ClusterHandle, seconds: float = PRIMARY_SECONDS) -> str:
     """Wait until a majority of members reports a primary that accepts writes, and return its address.
 
     While waiting, remove leftover replication channels that keep servers from rejoining after an interrupted replay.
@@ -105,18 +106,18 @@ def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds
         Temporary: There is no writable primary after `seconds`.
         StepError: A lost node has cost the quorum.
     """
-    if own_pod() and SCRATCH_LABEL in kube.cluster(cluster).labels:
-        end_dead_sessions(kube, cluster)  # At its start, a step does this only for the cluster in its options.
+    if own_pod() and SCRATCH_LABEL in cluster.read().labels:
+        end_dead_sessions(cluster)  # At its start, a step does this only for the cluster in its options.
     for _ in (attempts := poll(seconds, interval=2)):
-        topology = read_topology(kube, cluster, credentials=credentials)
-        require_writable(topology, credentials)
-        release_servers(kube, topology, credentials)
+        topology = read_topology(cluster)
+        require_writable(topology, cluster.credentials)
+        release_servers(cluster.kube, topology, cluster.credentials)
         primary = topology.primary
         # Use the primary's own view, because other members still list a failed primary for a few seconds.
         own = topology.views.get(primary.pod) if primary is not None else None
         if primary is not None and own is not None and own.writable:
             return primary.address
         if not attempts.expired:
-            make_way_for_repair(kube, cluster)
+            make_way_for_repair(cluster)
             log("primary-awaited", group=topology.summary())
     raise Temporary(f"{cluster} has no primary that accepts writes: {topology.summary()}. Run check-cluster.")

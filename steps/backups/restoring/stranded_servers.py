@@ -16,6 +16,7 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.move_channel import CHANNEL as MOVE_CHANNEL
 from steps.cluster.state.restores.recovery import CHANNEL, has_channel, read_recovery, remove_channel
 from steps.cluster.state.topology import Topology, read_topology, server_addresses
@@ -48,18 +49,18 @@ def release_servers(kube: Kube, topology: Topology, credentials: Credentials) ->
                 log("warning-given", message=f"{name_of(pod)} may still have the recovery's channel: {error}")
 
 
-def wait_for_servers(kube: Kube, cluster: str, credentials: Credentials, seconds: float = RESTART_SECONDS) -> Topology:
+def wait_for_servers(cluster: ClusterHandle, seconds: float = RESTART_SECONDS) -> Topology:
     """Call `release_servers` until all servers are reachable or the timeout expires, and return the topology."""
     for _ in (attempts := poll(seconds, interval=5)):
-        topology = read_topology(kube, cluster, credentials=credentials)
-        release_servers(kube, topology, credentials)
+        topology = read_topology(cluster)
+        release_servers(cluster.kube, topology, cluster.credentials)
         if not topology.unreachable or attempts.expired:
             break
         log("condition-unmet", goal=f"{cluster}: all servers answer", missing=", ".join(topology.unreachable))
     return topology
 
 
-def clean_up_servers(kube: Kube, cluster: str, primary: Target) -> None:
+def clean_up_servers(cluster: ClusterHandle, primary: Target) -> None:
     """Remove a finished recovery's replication channel and temporary settings from all servers.
 
     This includes the servers that were down when the recovery ended.
@@ -68,8 +69,8 @@ def clean_up_servers(kube: Kube, cluster: str, primary: Target) -> None:
         state = read_recovery(connection)
     if state is None:
         return
-    topology = wait_for_servers(kube, cluster, primary.credentials)
-    addresses = server_addresses(kube.servers(cluster))
+    topology = wait_for_servers(cluster.with_credentials(primary.credentials))
+    addresses = server_addresses(cluster.servers())
     others = {address for pod, address in addresses.items() if pod in topology.views} - {primary.host}
     put_back(replace(primary, others=tuple(others)), state)
     for pod in topology.unreachable:

@@ -39,6 +39,7 @@ from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.model import client
 from steps.cluster.model.client import CLUSTER_LABEL, CLUSTERS, Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import DRILLS_LABEL, ENVIRONMENT_LABEL
 from steps.cluster.model.labels import SCRATCH_LABEL as LABEL
 from steps.cluster.model.operator.data_volumes import grown_size, is_claim_of, spec_with_size
@@ -126,7 +127,7 @@ def start_scratch(kube: Kube, request: VerificationRequest, workflow: str) -> Sc
     goal = f"scratch cluster {request.scratch}: {request.servers} members ONLINE"
     deadline = polling.now() + request.timeout_seconds
     with explaining_startup(kube, request.scratch):
-        snapshot = wait_until(kube, request.scratch, credentials, unmet, what=goal, deadline=deadline)
+        snapshot = wait_until(ClusterHandle(kube, request.scratch, credentials), unmet, what=goal, deadline=deadline)
     assert snapshot.topology.primary is not None
     version = snapshot.topology.primary.version
     for member in snapshot.topology.members:
@@ -254,7 +255,7 @@ def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[
     # Do not overwrite a cleanup journal entry that another runbook in this workflow has written.
     # An existing journal entry is enough, because the cleanup of its runbook also removes the scratch cluster.
     if (entry := journal.find(kube, workflow)) is None or entry.lock.operation == NAME:
-        journal.add(kube, name, ClusterLock(workflow, NAME, now()))
+        journal.add(ClusterHandle(kube, name), ClusterLock(workflow, NAME, now()))
     secret = root_secret(name, new_password())
     secret["metadata"]["labels"][LABEL] = workflow
     add_common_labels(resource, secret)

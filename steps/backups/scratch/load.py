@@ -22,25 +22,26 @@ from steps.clients.mysql.connection import SERVER_PORT, session
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import version_for
 from steps.cluster.state.restores.recovery import read_recovery
 from steps.core.errors import StepError, TimedOut
 from steps.core.registry import find_step
 
 
-def scratch_request(kube: Kube, cluster: str, workflow: str, backup: Backup, source: Source) -> VerificationRequest:
+def scratch_request(cluster: ClusterHandle, workflow: str, backup: Backup, source: Source) -> VerificationRequest:
     """Return the request for a scratch server on which a runbook recovers part of a live cluster."""
     return VerificationRequest(
         workflow,
-        kube.namespace,
-        cluster,
+        cluster.namespace,
+        cluster.name,
         backup.name,
         source.place,
         "full",
         now(),
         server_version=backup.server_version,
         method=backup.method,
-        scratch=scratch_name(cluster, workflow),
+        scratch=scratch_name(cluster.name, workflow),
     )
 
 
@@ -62,13 +63,14 @@ def clone_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> None
             return resource, secret
 
         seed(kube, backup, order.scratch, build, order.timeout_seconds)
-    primary = find_primary(kube, order.scratch)
+    handle = ClusterHandle(kube, order.scratch)
+    primary = find_primary(handle)
     if order.servers > 1:
         try:
-            grow(kube, order.scratch, primary, order.servers)
+            grow(handle, primary, order.servers)
         except TimedOut as error:  # The backup is not at fault, because the first server started from its data.
             raise NotStarted(str(error)) from error
-        for address in find_primary(kube, order.scratch).others:
+        for address in find_primary(handle).others:
             with session(address, SERVER_PORT, primary.credentials) as connection:
                 stop_events(connection)
 
@@ -85,15 +87,16 @@ def provide_server(
     if order.is_physical:
         clone_scratch(kube, order, workflow or order.run)
         return 0
+    handle = ClusterHandle(kube, order.scratch)
     if workflow:
         found = kube.find_cluster(order.scratch)
         if found and found.is_initialized:
             # Bring back any server that restarted during a binlog replay, because it does not become ONLINE by itself.
-            wait_for_servers(kube, order.scratch, root_credentials(kube, found))
+            wait_for_servers(handle.with_credentials(root_credentials(kube, found)))
         start_scratch(kube, order, workflow)
     if part is None:
         return run_restore_step(order, kube.namespace)
-    return load_part(find_primary(kube, order.scratch), *part, order.backup, order.run)
+    return load_part(find_primary(handle), *part, order.backup, order.run)
 
 
 def load_part(scratch: Target, source: Source, plan: RestorePlan, backup: str, run: str) -> int:

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.health.finding import WARNING, Finding, first, unknown
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.operator.accounts import drop_statement, foreign_accounts, names_in_secrets
 from steps.cluster.state.topology import Topology
 from steps.core.errors import StepError
@@ -16,7 +17,7 @@ def check_accounts(kube: Kube, topology: Topology, credentials: Credentials, tim
     if primary is None or primary.pod in topology.unreachable:
         return ()
     try:
-        own = names_in_secrets(kube, topology.cluster)
+        own = names_in_secrets(ClusterHandle(kube, topology.cluster))
         with primary.session(credentials, timeout=timeout) as connection:
             accounts = foreign_accounts(connection, own)
     except StepError as error:

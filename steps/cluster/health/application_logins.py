@@ -9,6 +9,7 @@ from steps.cluster.health.secret_advice import APPLICATION, disagreement_advice,
 from steps.cluster.model.application_account import Account, read_accounts
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.state.application_login import ApplicationLogin, read_logins
@@ -27,7 +28,7 @@ def check_logins(kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials
     try:
         root = root_credentials(kube, snapshot.cluster)
         with primary.session(credentials, timeout=timeout) as connection:
-            logins = read_logins(kube, snapshot.cluster.name, connection)
+            logins = read_logins(ClusterHandle(kube, snapshot.cluster.name), connection)
             root_accounts = read_accounts(connection, root.user)
     except StepError as error:
         return [unknown(_CHECK, str(error))]

@@ -16,7 +16,7 @@ from steps.clients.kube.workflows import OVER
 from steps.cluster.locks import journal, multi_primary
 from steps.cluster.locks.history import HISTORY_ANNOTATION
 from steps.cluster.locks.record import ANNOTATION, SEEN_PRIMARY, ClusterLock, from_values, held_message, read_annotation
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
@@ -44,7 +44,7 @@ def read(cluster: Cluster) -> ClusterLock | None:
     return None if note is None else ClusterLock(note.workflow, multi_primary.NAME, note.since, expires=note.expires)
 
 
-def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
+def acquire(cluster: ClusterHandle, lock: ClusterLock) -> None:
     """Lock a cluster by writing an entry to the lock journal and then annotating the InnoDBCluster.
 
     A workflow that already holds the lock can call this again to update it. Another run's lock is replaced only if
@@ -55,11 +55,11 @@ def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
         BadParameters: The journal ConfigMap does not exist.
         Conflict: The InnoDBCluster was modified concurrently. The call can be retried.
     """
-    resource = kube.cluster(cluster)
+    resource = cluster.read()
     holder = read(resource)
     if holder is not None and holder.workflow != lock.workflow and holder != lock.suspended:
-        raise Refused(locked_message(cluster, holder, kube.namespace))
-    journal.add(kube, cluster, lock)
+        raise Refused(locked_message(cluster.name, holder, cluster.namespace))
+    journal.add(cluster, lock)
     annotations: dict[str, str | None] = {ANNOTATION: _annotation(lock)}
     if SEEN_PRIMARY in resource.annotations:
         # The health check records the primary in the annotation `SEEN_PRIMARY` to detect failovers.
@@ -67,23 +67,22 @@ def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
         annotations[SEEN_PRIMARY] = None
     # The patch is conditional on the resourceVersion, so only one of two concurrent runs gets the lock.
     try:
-        kube.patch_cluster(
-            cluster,
+        cluster.patch(
             {"metadata": {"annotations": annotations}},
             resource_version=resource.resource_version,
         )
     except StepError:
-        journal.remove(kube, lock.workflow)
+        journal.remove(cluster.kube, lock.workflow)
         raise
     if holder is not None and holder.workflow != lock.workflow:
-        journal.remove(kube, holder.workflow)
+        journal.remove(cluster.kube, holder.workflow)
 
 
 def _annotation(lock: ClusterLock) -> str:
     return json.dumps({key: value for key, value in lock.stored().items() if value or key == "before"}, sort_keys=True)
 
 
-def release(kube: Kube, cluster: str, workflow: str) -> None:
+def release(cluster: ClusterHandle, workflow: str) -> None:
     """Release a workflow's cluster lock, if the workflow holds one. A lock that it took over is restored.
 
     The journal entry is removed before the annotation, because the annotation is what keeps other runs from starting.
@@ -91,10 +90,10 @@ def release(kube: Kube, cluster: str, workflow: str) -> None:
     Raises:
         Temporary: Every attempt conflicted with a concurrent update.
     """
-    journal.remove(kube, workflow)
+    journal.remove(cluster.kube, workflow)
 
     def change() -> None:
-        resource = kube.find_cluster(cluster)
+        resource = cluster.find()
         lock = None if resource is None else read_annotation(resource)
         if resource is None or lock is None or lock.workflow != workflow:
             return
@@ -102,17 +101,17 @@ def release(kube: Kube, cluster: str, workflow: str) -> None:
         # Make the patch conditional on the resourceVersion, in case a new run has acquired the lock in the meantime.
         patch = {"metadata": {"annotations": {ANNOTATION: restored, HISTORY_ANNOTATION: None}}}
         with suppress(NotFound):
-            kube.patch_cluster(cluster, patch, resource_version=resource.resource_version)
+            cluster.patch(patch, resource_version=resource.resource_version)
 
     retry_on_conflict(change, f"The lock of cluster {cluster} could not be released")
 
 
-def try_to_release(kube: Kube, cluster: str, workflow: str) -> None:
+def try_to_release(cluster: ClusterHandle, workflow: str) -> None:
     """Release a workflow's lock. If that fails, log the error and leave the lock to the exit handler or `reap`."""
     try:
-        release(kube, cluster, workflow)
+        release(cluster, workflow)
     except StepError as error:
-        log("lock-not-released", cluster=cluster, why=str(error))
+        log("lock-not-released", cluster=cluster.name, why=str(error))
 
 
 def locked_message(cluster: str, other: ClusterLock, namespace: str) -> str:

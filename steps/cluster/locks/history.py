@@ -10,7 +10,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field
 
-from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.client import CLUSTERS
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import StepError
 from steps.core.log import log
 
@@ -66,8 +67,7 @@ class History:
 class HistoryStore:
     """The stored history of a run. Errors are only logged, because a change must not fail for lack of its history."""
 
-    kube: Kube
-    cluster: str
+    cluster: ClusterHandle
     workflow: str
 
     def read(self) -> History:
@@ -91,9 +91,9 @@ class HistoryStore:
     def _fetch(self) -> History | None:
         """Return the history, or None if it is unknown whether there is one."""
         try:
-            text = self.kube.cluster(self.cluster).annotations.get(HISTORY_ANNOTATION, "{}")
+            text = self.cluster.read().annotations.get(HISTORY_ANNOTATION, "{}")
         except StepError as error:
-            log("history-unavailable", cluster=self.cluster, why=str(error))
+            log("history-unavailable", cluster=self.cluster.name, why=str(error))
             return None
         with suppress(ValueError, TypeError):  # The annotation was edited.
             history = History(**json.loads(text))
@@ -103,6 +103,6 @@ class HistoryStore:
 
     def _write(self, text: str | None) -> None:
         try:
-            self.kube.annotate(CLUSTERS, self.cluster, {HISTORY_ANNOTATION: text})
+            self.cluster.kube.annotate(CLUSTERS, self.cluster.name, {HISTORY_ANNOTATION: text})
         except StepError as error:
-            log("history-unavailable", cluster=self.cluster, why=str(error))
+            log("history-unavailable", cluster=self.cluster.name, why=str(error))

@@ -10,10 +10,9 @@ from typing import Any
 from steps.clients.kube.retry import retry_on_conflict
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import StepError, Temporary
-from steps.core.progress_wait import renewing
 
 _RENEWAL_SECONDS = 60
 
@@ -28,8 +27,7 @@ class HeldLock:
         kept: Whether :meth:`keep` was called.
     """
 
-    _kube: Kube
-    _cluster: str
+    _cluster: ClusterHandle
     lock: ClusterLock
     resumed: bool
     kept: bool = False
@@ -41,7 +39,7 @@ class HeldLock:
     def save(self, state: Mapping[str, Any]) -> None:
         """Add values to the state that is stored in the cluster lock, so that a retry or a rollback can read them."""
         lock = replace(self.lock, previous_state=_as_stored({**self.lock.previous_state, **state}))
-        acquire_lock(self._kube, self._cluster, lock)
+        acquire_lock(self._cluster, lock)
         self.lock = lock
 
     def _renew(self, seconds: float) -> None:
@@ -49,7 +47,7 @@ class HeldLock:
         if self.lock.expires and self.lock.expires < expiry_time(seconds - _RENEWAL_SECONDS):
             lock = replace(self.lock, expires=expiry_time(seconds))
             with suppress(Temporary):  # The next advance tries again.
-                acquire_lock(self._kube, self._cluster, lock)
+                acquire_lock(self._cluster, lock)
                 self.lock = lock
 
 
@@ -60,8 +58,7 @@ def _as_stored(state: Mapping[str, Any]) -> dict[str, Any]:
 
 @contextmanager
 def hold_lock(
-    kube: Kube,
-    cluster: str,
+    cluster: ClusterHandle,
     workflow: str,
     runbook: str,
     *,
@@ -82,27 +79,29 @@ def hold_lock(
         runbook: Name of the runbook. `check-cluster` shows it, and `drill-undo` uses it to choose the rollback.
         state: JSON-serializable values to store in a new lock, such as the settings before the change.
         expires_after: Seconds until `reap` may release the lock of a run outside a workflow. They count again from
-            each advance of a `ProgressWait`. Inside a workflow, the lock is valid until the workflow ends.
+            each advance of a wait on `cluster`. Inside a workflow, the lock is valid until the workflow ends.
 
     Raises:
         Refused: Another workflow holds the lock, or the cluster is in multi-primary mode.
     """
-    lock = interrupted_run(kube.cluster(cluster), workflow, runbook)
+    lock = interrupted_run(cluster.read(), workflow, runbook)
     resumed = lock is not None
     if lock is None:
         expires = "" if os.environ.get("TIPHYS_WORKFLOW") else expiry_time(expires_after)
         lock = ClusterLock(workflow, runbook, cluster_lock.now(), _as_stored(state or {}), expires)
-        acquire_lock(kube, cluster, lock)
-    held = HeldLock(kube, cluster, lock, resumed)
+        acquire_lock(cluster, lock)
+    held = HeldLock(cluster, lock, resumed)
+    cluster.renew_lease = lambda: held._renew(expires_after)
     try:
-        with renewing(lambda: held._renew(expires_after)):
-            yield held
+        yield held
     except StepError as error:
         if not held.kept and not isinstance(error, Temporary):
-            cluster_lock.try_to_release(kube, cluster, workflow)
+            cluster_lock.try_to_release(cluster, workflow)
         raise
+    finally:
+        cluster.renew_lease = lambda: None
     if not held.kept:
-        cluster_lock.try_to_release(kube, cluster, workflow)
+        cluster_lock.try_to_release(cluster, workflow)
 
 
 def interrupted_run(cluster: Cluster, workflow: str, runbook: str) -> ClusterLock | None:
@@ -124,7 +123,7 @@ def expiry_time(seconds: float) -> str:
     return cluster_lock.now(plus_seconds=seconds)
 
 
-def acquire_lock(kube: Kube, cluster: str, lock: ClusterLock) -> None:
+def acquire_lock(cluster: ClusterHandle, lock: ClusterLock) -> None:
     """Acquire or update a cluster lock without releasing it. Runbooks use :func:`hold_lock` instead.
 
     Conflicts are retried, because the operator may update the InnoDBCluster's status at any time.
@@ -133,4 +132,4 @@ def acquire_lock(kube: Kube, cluster: str, lock: ClusterLock) -> None:
         Refused: Another workflow holds the lock, or the cluster is in multi-primary mode.
         Temporary: Every attempt conflicted with a concurrent update.
     """
-    retry_on_conflict(lambda: cluster_lock.acquire(kube, cluster, lock), f"Cluster {cluster} could not be locked")
+    retry_on_conflict(lambda: cluster_lock.acquire(cluster, lock), f"Cluster {cluster} could not be locked")

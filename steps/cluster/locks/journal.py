@@ -11,6 +11,7 @@ from typing import Any
 from steps.clients.kube.retry import retry_on_conflict
 from steps.cluster.locks.record import ClusterLock, from_values
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import BadParameters
 
 JOURNAL_CONFIGMAP = "tiphys-drills"
@@ -30,17 +31,17 @@ class Entry:
     lock: ClusterLock
 
 
-def add(kube: Kube, cluster: str, lock: ClusterLock) -> None:
+def add(cluster: ClusterHandle, lock: ClusterLock) -> None:
     """Add a workflow's entry to the lock journal, replacing the entry of an earlier attempt.
 
     Raises:
         BadParameters: The journal ConfigMap does not exist.
         Temporary: Every attempt conflicted with a concurrent update.
     """
-    text = json.dumps({"cluster": cluster, **lock.stored()}, sort_keys=True)
-    if not _change(kube, lock.workflow, text):
+    text = json.dumps({"cluster": cluster.name, **lock.stored()}, sort_keys=True)
+    if not _change(cluster.kube, lock.workflow, text):
         raise BadParameters(
-            f"Namespace {kube.namespace} has no ConfigMap {JOURNAL_CONFIGMAP}, which records the runs that change a "
+            f"Namespace {cluster.namespace} has no ConfigMap {JOURNAL_CONFIGMAP}, which records the runs that change a "
             "cluster. Apply the Tiphys manifests (manifests/base)."
         )
 

@@ -14,6 +14,7 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.retry import retry_on_conflict
 from steps.cluster.locks.record import held_message, read_annotation
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused
 
@@ -84,7 +85,7 @@ def read(cluster: Cluster) -> MultiPrimaryMode | None:
         return MultiPrimaryMode("", "", "", SETTLED)
 
 
-def write(kube: Kube, cluster: str, mode: MultiPrimaryMode) -> None:
+def write(cluster: ClusterHandle, mode: MultiPrimaryMode) -> None:
     """Write or replace the annotation that records a cluster's multi-primary mode.
 
     Raises:
@@ -93,24 +94,24 @@ def write(kube: Kube, cluster: str, mode: MultiPrimaryMode) -> None:
     """
 
     def change() -> None:
-        resource = kube.cluster(cluster)
+        resource = cluster.read()
         lock = read_annotation(resource)
         if lock is not None:
-            raise Refused(held_message(cluster, lock, kube.namespace))
+            raise Refused(held_message(cluster.name, lock, cluster.namespace))
         # The patch is conditional on the resourceVersion, so it fails if another run has just locked the cluster.
-        _patch(kube, resource, json.dumps(asdict(mode), sort_keys=True))
+        _patch(cluster.kube, resource, json.dumps(asdict(mode), sort_keys=True))
 
     retry_on_conflict(change, f"Annotation {ANNOTATION} of cluster {cluster} could not be written")
 
 
-def remove(kube: Kube, cluster: str) -> None:
+def remove(cluster: ClusterHandle) -> None:
     """Remove a cluster's multi-primary annotation, if any. Raise Temporary if every attempt hits an update conflict."""
 
     def change() -> None:
-        resource = kube.find_cluster(cluster)
+        resource = cluster.find()
         if resource is not None and read(resource) is not None:
             with suppress(NotFound):
-                _patch(kube, resource, None)
+                _patch(cluster.kube, resource, None)
 
     retry_on_conflict(change, f"Annotation {ANNOTATION} of cluster {cluster} could not be removed")
 

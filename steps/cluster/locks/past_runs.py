@@ -14,6 +14,7 @@ from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.kube.workflows import phase_of
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import StepError
 
@@ -41,7 +42,7 @@ def find(kube: Kube, cluster: Cluster, workflow: str) -> PastRun | None:
     return records.get(_uid_of(kube, workflow)) if records else None
 
 
-def add(kube: Kube, cluster: str, run: PastRun, *, needs_lock: bool = False) -> bool:
+def add(cluster: ClusterHandle, run: PastRun, *, needs_lock: bool = False) -> bool:
     """Store a run's record. Return False if the run already has one.
 
     The records of runs that cannot start again are removed. Outside a workflow, nothing is recorded.
@@ -49,21 +50,23 @@ def add(kube: Kube, cluster: str, run: PastRun, *, needs_lock: bool = False) -> 
     Raises:
         StepError: The record could not be written, or `needs_lock` is true and the run has lost the cluster lock.
     """
-    if not (uid := _uid_of(kube, run.workflow)):
+    if not (uid := _uid_of(cluster.kube, run.workflow)):
         return True
 
     def change() -> bool:
-        resource = kube.cluster(cluster)
+        resource = cluster.read()
         records = _read(resource)
         if uid in records:
             return False
         lock = cluster_lock.read_annotation(resource)
         if needs_lock and (lock is None or lock.workflow != run.workflow):
             raise StepError(f"The run {run.workflow} has lost the lock of cluster {cluster}. Submit a new run.")
-        kept = {key: asdict(each) for key, each in records.items() if _can_start_again(kube, key, each.workflow)}
+        kept = {
+            key: asdict(each) for key, each in records.items() if _can_start_again(cluster.kube, key, each.workflow)
+        }
         kept[uid] = asdict(run)
         patch = {"metadata": {"annotations": {ANNOTATION: json.dumps(kept)}}}
-        kube.patch_cluster(cluster, patch, resource_version=resource.resource_version)
+        cluster.patch(patch, resource_version=resource.resource_version)
         return True
 
     return retry_on_conflict(change, f"The run could not be recorded on cluster {cluster}")

@@ -14,6 +14,7 @@ from steps.cluster.locks.cluster_lock import is_stale
 from steps.cluster.locks.record import ClusterLock, read_annotation
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -29,8 +30,8 @@ def wait_for_rollback(namespace: str, cluster: str, mutexes: Collection[str]) ->
     The wait ends after that runbook's `rollback_seconds`, or at an error. The step then makes its own checks.
     """
     with suppress(StepError):
-        kube = client.connect(namespace)
-        lock = _lock_of_active_run(kube, cluster)
+        handle = ClusterHandle(client.connect(namespace), cluster)
+        lock = _lock_of_active_run(handle)
         if lock is None:
             return
         owner = lock_owner(lock.operation) or Declaration(name=lock.operation)
@@ -38,7 +39,7 @@ def wait_for_rollback(namespace: str, cluster: str, mutexes: Collection[str]) ->
             return
         log("rollback-awaited", cluster=cluster, run=lock.workflow, limit_seconds=owner.rollback_seconds)
         for _ in poll(owner.rollback_seconds, interval=POLL_SECONDS):
-            if _lock_of_active_run(kube, cluster) is None:
+            if _lock_of_active_run(handle) is None:
                 return
 
 
@@ -52,14 +53,14 @@ def unfinished_rollback(kube: Kube, cluster: Cluster, workflow: str) -> ClusterL
     return lock if lock.waiting_for or is_stale(lock, phases, datetime.now(UTC)) else None
 
 
-def _lock_of_active_run(kube: Kube, cluster: str) -> ClusterLock | None:
+def _lock_of_active_run(cluster: ClusterHandle) -> ClusterLock | None:
     """Return the cluster lock if another workflow holds it and can still release it by itself."""
-    lock = read_annotation(kube.cluster(cluster))
+    lock = read_annotation(cluster.read())
     if lock is None or lock.workflow in ("", os.environ.get("TIPHYS_WORKFLOW")):
         return None
     if lock.waiting_for:
         return None  # That rollback waits for a member, which the queued run may be about to rebuild.
-    holder = kube.find("workflows", lock.workflow)
+    holder = cluster.kube.find("workflows", lock.workflow)
     if holder is None or is_over(holder):
         return None
     return lock

@@ -12,7 +12,7 @@ from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.gtid import GtidSet, describe_gtids
 from steps.cluster.model import client
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.core.advice import Advice, Risk, manual
 from steps.core.errors import Refused, StepError
@@ -135,16 +135,16 @@ def role_of(cluster: Cluster) -> Role:
     return role if role.uid == uid else Role(uid=uid)
 
 
-def change_role(kube: Kube, cluster: str, old: Role, new: Role, **other_fields: object) -> Role:
+def change_role(cluster: ClusterHandle, old: Role, new: Role, **other_fields: object) -> Role:
     """Store a role, unless another run has changed the old one. A rollback thus excludes a late step."""
     text = new.stored()
 
     def change() -> Role:
-        resource = kube.cluster(cluster)
+        resource = cluster.read()
         if role_of(resource) != old and resource.annotations.get(ANNOTATION) != text:
             raise StepError(f"Another run has changed the role of {cluster}. It is {role_of(resource).describe()}.")
         patch = {"metadata": {"annotations": {ANNOTATION: text}}, **other_fields}
-        kube.patch_cluster(cluster, patch, resource_version=resource.resource_version)
+        cluster.patch(patch, resource_version=resource.resource_version)
         return Role(**json.loads(text))
 
     return retry_on_conflict(change, f"The role of {cluster} could not be stored")

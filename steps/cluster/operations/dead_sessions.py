@@ -20,6 +20,7 @@ from steps.clients.mysql.connection import (
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.kill import kill_if_connected
 from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
 from steps.cluster.state.operator.accounts import pods_with_accounts
@@ -58,22 +59,22 @@ def prepare_successor(step: str, namespace: str, cluster: str) -> None:
     only_observes = runbook and runbook.lock == NO_LOCK and not runbook.never_ends and not runbook.cures
     if not only_observes and step != _WITHOUT_ACCESS:
         with _logging_failure(cluster=cluster):
-            end_dead_sessions(client.connect(namespace), cluster)
+            end_dead_sessions(ClusterHandle(client.connect(namespace), cluster))
 
 
-def end_dead_sessions(kube: Kube, cluster: str) -> int:
+def end_dead_sessions(cluster: ClusterHandle) -> int:
     """End the sessions of this namespace's dead steps on all servers that respond, and return their number.
 
     A step is dead if its pod has ended or no longer exists. The cluster needs no quorum. Failures are only logged.
     """
-    with _logging_failure(cluster=cluster):
-        addresses = server_addresses(pods_with_accounts(kube, cluster))
+    with _logging_failure(cluster=cluster.name):
+        addresses = server_addresses(pods_with_accounts(cluster))
         if pods := [pod for pod, address in addresses.items() if address]:
-            resource = kube.cluster(cluster)
-            root = replace(root_credentials(kube, resource), eventual=True, waits_if_full=True)
+            resource = cluster.read()
+            root = replace(root_credentials(cluster.kube, resource), eventual=True, waits_if_full=True)
 
             def end_on(pod: str) -> int:
-                return end_on_server(kube, pod, (addresses[pod], SERVER_PORT), root, resource.uid)
+                return end_on_server(cluster.kube, pod, (addresses[pod], SERVER_PORT), root, resource.uid)
 
             return sum(map_in_threads(end_on, pods))
     return 0

@@ -5,7 +5,7 @@ that knows them. The annotation stays until they run again, so that a retry or t
 """
 
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
 from contextlib import contextmanager, nullcontext, suppress
 
 lazy import mysql.connector
@@ -22,8 +22,8 @@ from steps.clients.mysql.connection import (
 )
 from steps.clients.mysql.schemas import READ_ONLY_SCHEMAS
 from steps.cluster.health.events import enabling_advice
-from steps.cluster.model.client import CLUSTERS, Kube
-from steps.cluster.model.resource import Cluster
+from steps.cluster.model.client import CLUSTERS
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.state.events import ANNOTATION, Event, GroupEvents, event_names, read_group_events, recorded_events
 from steps.cluster.state.login import find_login
@@ -40,7 +40,7 @@ _WATCH_END_SECONDS = 10.0
 
 @contextmanager
 def keeping_events(
-    kube: Kube, cluster: str, *, must_succeed: bool = False, seconds: float = _PRIMARY_SECONDS
+    cluster: ClusterHandle, *, must_succeed: bool = False, seconds: float = _PRIMARY_SECONDS
 ) -> Iterator[None]:
     """Enable the events that were enabled before the block on each new primary, as soon as it takes writes.
 
@@ -50,28 +50,28 @@ def keeping_events(
     """
     has_events = False
     with _only_warning("The scheduled events could not be recorded"):
-        has_events = _record(kube, cluster)
+        has_events = _record(cluster)
     try:
-        with _following_primary(kube, cluster) if has_events else nullcontext():
+        with _following_primary(cluster) if has_events else nullcontext():
             yield
     except Temporary:
         raise  # A retry or the exit handler follows.
     except StepError:
-        resume_events(kube, cluster, seconds=0)
+        resume_events(cluster, seconds=0)
         raise
     if must_succeed:
-        retry_temporary(lambda: enable_events(kube, cluster), seconds)
+        retry_temporary(lambda: enable_events(cluster), seconds)
     else:
-        resume_events(kube, cluster, seconds)
+        resume_events(cluster, seconds)
 
 
-def resume_events(kube: Kube, cluster: str, seconds: float = _PRIMARY_SECONDS) -> None:
+def resume_events(cluster: ClusterHandle, seconds: float = _PRIMARY_SECONDS) -> None:
     """Call `enable_events` until there is a primary or `seconds` have passed. A failure is only logged."""
     with _only_warning("Scheduled events may have stopped, so run check-cluster"):
-        retry_temporary(lambda: enable_events(kube, cluster), seconds)
+        retry_temporary(lambda: enable_events(cluster), seconds)
 
 
-def enable_events(kube: Kube, name: str, *, only_recorded: bool = True) -> list[Event]:
+def enable_events(cluster: ClusterHandle, *, only_recorded: bool = True) -> list[Event]:
     """Enable the stopped events on the primary, check the result, and return the events that were enabled.
 
     Args:
@@ -81,22 +81,23 @@ def enable_events(kube: Kube, name: str, *, only_recorded: bool = True) -> list[
         Temporary: There is no primary that accepts writes.
         StepError: MySQL refused to enable an event. The others are enabled.
     """
-    cluster = kube.find_cluster(name)
-    if cluster is None or not role_of(cluster).is_primary or (only_recorded and not recorded_events(cluster)):
+    resource = cluster.find()
+    if resource is None or not role_of(resource).is_primary or (only_recorded and not recorded_events(resource)):
         return []
-    credentials, recorded = find_login(kube, cluster).credentials, recorded_events(cluster)
-    found = _read(kube, cluster, credentials)
+    credentials, recorded = find_login(cluster.kube, resource).credentials, recorded_events(resource)
+    logged_in = cluster.with_credentials(credentials)
+    found = _read(logged_in, recorded)
     wanted = [event for event in found.stopped if event.version in recorded or not only_recorded]
     if wanted and only_recorded:
         wanted = _in_writable_schemas(found, wanted, credentials)
     if wanted:
         errors = _enable(found, wanted, credentials)
         names = {str(event) for event in wanted}
-        if left := [event for event in _read(kube, cluster, credentials).stopped if str(event) in names]:
+        if left := [event for event in _read(logged_in, recorded).stopped if str(event) in names]:
             raise StepError(
                 f"These scheduled events could not be enabled on {found.primary.pod}: {event_names(left)}. "
                 f"{' '.join(errors[:3])} Remove that cause, then run repair-cluster.",
-                advice=[enabling_advice(name, left)],
+                advice=[enabling_advice(cluster.name, left)],
             )
         log("events-enabled", events=sorted(names), primary=found.primary.pod)
     if doubtful := [event for event in found.unknown if event.version in recorded]:
@@ -105,7 +106,7 @@ def enable_events(kube: Kube, name: str, *, only_recorded: bool = True) -> list[
             message=f"These one-time events stay off, because they may have run: {event_names(doubtful)}.",
         )
     if recorded:
-        kube.annotate(CLUSTERS, name, {ANNOTATION: None})
+        cluster.kube.annotate(CLUSTERS, cluster.name, {ANNOTATION: None})
     return wanted
 
 
@@ -122,52 +123,51 @@ def _in_writable_schemas(found: GroupEvents, events: Sequence[Event], credential
     return [event for event in events if event.schema not in read_only]
 
 
-def _record(kube: Kube, name: str) -> bool:
+def _record(cluster: ClusterHandle) -> bool:
     """Add the running events to the annotation, and return whether it has any."""
-    if (cluster := kube.find_cluster(name)) is None:
+    if (resource := cluster.find()) is None:
         return False
-    credentials = find_login(kube, cluster).credentials
-    topology = read_topology(kube, name, credentials=credentials)
+    credentials = find_login(cluster.kube, resource).credentials
+    topology = read_topology(cluster.with_credentials(credentials))
     if not topology.quorum:
         return False
-    earlier = recorded_events(cluster)
+    earlier = recorded_events(resource)
     versions = earlier | {event.version for event in read_group_events(topology, credentials).running}
     if versions != earlier:
-        kube.annotate(CLUSTERS, name, {ANNOTATION: " ".join(sorted(versions))})
+        cluster.kube.annotate(CLUSTERS, cluster.name, {ANNOTATION: " ".join(sorted(versions))})
     return bool(versions)
 
 
 @contextmanager
-def _following_primary(kube: Kube, name: str) -> Iterator[None]:
+def _following_primary(cluster: ClusterHandle) -> Iterator[None]:
     """Enable the recorded events in a thread whenever the primary has changed, also through an election."""
 
     def follow(has_ended: threading.Event) -> None:
         served = None
         while not has_ended.wait(_WATCH_SECONDS):
             with suppress(StepError):  # This is tried again, and the end of the run reports an error that remains.
-                cluster = kube.cluster(name)
-                credentials = find_login(kube, cluster).credentials
-                primary = read_topology(kube, name, credentials=credentials).primary
+                resource = cluster.read()
+                logged_in = cluster.with_credentials(find_login(cluster.kube, resource).credentials)
+                primary = read_topology(logged_in).primary
                 if primary not in (None, served) and not has_ended.is_set():
-                    _enable_recorded(kube, cluster, credentials)
+                    _enable_recorded(logged_in, recorded_events(resource))
                     served = primary
 
     with in_background(follow, wait_seconds=_WATCH_END_SECONDS):
         yield
 
 
-def _enable_recorded(kube: Kube, cluster: Cluster, credentials: Credentials) -> None:
-    found = _read(kube, cluster, credentials)
-    wanted = [event for event in found.stopped if event.version in recorded_events(cluster)]
-    if wanted and not _enable(found, wanted, credentials):
+def _enable_recorded(cluster: ClusterHandle, recorded: Set[str]) -> None:
+    found = _read(cluster, recorded)
+    wanted = [event for event in found.stopped if event.version in recorded]
+    if wanted and not _enable(found, wanted, cluster.credentials):
         log("events-enabled", events=sorted(map(str, wanted)), primary=found.primary.pod)
     # Enabling an event gives it a new version, and the primary may change again.
-    _record(kube, cluster.name)
+    _record(cluster)
 
 
-def _read(kube: Kube, cluster: Cluster, credentials: Credentials) -> GroupEvents:
-    topology = read_topology(kube, cluster.name, credentials=credentials)
-    return read_group_events(topology, credentials, recorded_events(cluster))
+def _read(cluster: ClusterHandle, recorded: Set[str]) -> GroupEvents:
+    return read_group_events(read_topology(cluster), cluster.credentials, recorded)
 
 
 def _enable(found: GroupEvents, events: Sequence[Event], credentials: Credentials) -> list[str]:

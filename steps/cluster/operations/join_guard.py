@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 from steps.clients.mysql.connection import NO_QUERY_LOGS, SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.gtid import GtidSet
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.join_guard import AS_PRIMARY, BACKUP_LOCK_SQL, LAST_CERTIFIED_SQL, STATEMENT
 from steps.cluster.state.login import find_login
 from steps.cluster.state.topology import read_topology
@@ -30,9 +30,9 @@ TIMEOUT_SECONDS = 2.0
 
 
 @contextmanager
-def guarding_joins(kube: Kube, cluster: str) -> Iterator[None]:
+def guarding_joins(cluster: ClusterHandle) -> Iterator[None]:
     """Run the guard in a thread during the block. The cluster may be down or missing, and errors are only logged."""
-    guard = _Guard(kube, cluster)
+    guard = _Guard(cluster)
     thread = threading.Thread(target=guard.run, name="join-guard", daemon=True)
     thread.start()
     try:
@@ -43,8 +43,8 @@ def guarding_joins(kube: Kube, cluster: str) -> Iterator[None]:
 
 
 class _Guard:
-    def __init__(self, kube: Kube, cluster: str) -> None:
-        self._kube, self._cluster = kube, cluster
+    def __init__(self, cluster: ClusterHandle) -> None:
+        self._cluster = cluster
         self._credentials: Credentials | None = None
         self.stopped = threading.Event()
 
@@ -55,15 +55,15 @@ class _Guard:
                 self._follow_primary()
             except Exception as error:  # The run matters more than its guard.
                 if str(error) != reported and not self.stopped.is_set():
-                    log("join-guard-interrupted", cluster=self._cluster, why=str(error))
+                    log("join-guard-interrupted", cluster=self._cluster.name, why=str(error))
                 reported = str(error)
             self.stopped.wait(SEARCH_SECONDS if self._credentials else LOGIN_SECONDS)
 
     def _follow_primary(self) -> None:
         """Watch the current primary, if there is one, until it loses that role."""
-        credentials = self._credentials or find_login(self._kube, self._kube.cluster(self._cluster)).credentials
+        credentials = self._credentials or find_login(self._cluster.kube, self._cluster.read()).credentials
         self._credentials = None  # Read them again unless a server accepts them. The password or CA may have changed.
-        topology = read_topology(self._kube, self._cluster, credentials=credentials, timeout=TIMEOUT_SECONDS)
+        topology = read_topology(self._cluster.with_credentials(credentials), timeout=TIMEOUT_SECONDS)
         if topology.views and not any("Access denied" in why for why in topology.unreachable.values()):
             self._credentials = credentials
         # In multi-primary mode, any primary will do.
@@ -73,7 +73,7 @@ class _Guard:
             return
         with session(primary.address, SERVER_PORT, credentials, read_timeout=TIMEOUT_SECONDS) as connection:
             query(connection, f"SET SESSION lock_wait_timeout = 1, transaction_read_only = OFF, {NO_QUERY_LOGS}")
-            log("join-guard-started", cluster=self._cluster, primary=primary.pod)
+            log("join-guard-started", cluster=self._cluster.name, primary=primary.pod)
             self._watch(connection, has_majority=2 * len(topology.members) > topology.expected)
 
     def _watch(self, connection: Connection, *, has_majority: bool) -> None:

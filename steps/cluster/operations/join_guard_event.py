@@ -5,7 +5,7 @@ binary logging. MySQL runs events only on a writable server, and starts them whe
 """
 
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Credentials, query
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.model.policy.declared import may_be_on, with_declared
@@ -29,21 +29,23 @@ WHERE object_type = 'GLOBAL' AND processlist_time > 1
 """Finds a backup that DDL would interrupt, or a long statement that `super_read_only` would have to wait for."""
 
 
-def reconcile_guard_events(kube: Kube, cluster: str, *, remove: bool = False) -> list[str]:
+def reconcile_guard_events(cluster: ClusterHandle, *, remove: bool = False) -> list[str]:
     """Create or drop the event on each ONLINE member, as the cluster's label asks. Return what could not be done.
 
     Args:
         remove: Whether to drop the event whatever the label says.
     """
     try:
-        resource = kube.cluster(cluster)
-        label = effective_labels(resource).get(JOIN_GUARD) or with_declared(kube, resource).labels.get(JOIN_GUARD)
+        resource = cluster.read()
+        label = effective_labels(resource).get(JOIN_GUARD) or with_declared(cluster.kube, resource).labels.get(
+            JOIN_GUARD
+        )
         is_on = label == "on" and not remove
-        is_undecided = not (is_on or remove) and may_be_on(kube, resource, JOIN_GUARD)
+        is_undecided = not (is_on or remove) and may_be_on(cluster.kube, resource, JOIN_GUARD)
         if is_undecided or SCRATCH_LABEL in resource.labels:
             return []
-        credentials = find_login(kube, resource).credentials
-        topology = read_topology(kube, cluster, credentials=credentials)
+        credentials = find_login(cluster.kube, resource).credentials
+        topology = read_topology(cluster.with_credentials(credentials))
     except StepError as error:
         return [str(error)]
     online = topology.online_with_address
@@ -58,10 +60,10 @@ def reconcile_guard_events(kube: Kube, cluster: str, *, remove: bool = False) ->
     return problems
 
 
-def update_guard_events(kube: Kube, cluster: str) -> None:
+def update_guard_events(cluster: ClusterHandle) -> None:
     """Reconcile the events after a change. A failure is only logged, because `guard-joins` keeps trying."""
-    if problems := reconcile_guard_events(kube, cluster):
-        log("join-guard-event-postponed", cluster=cluster, why=" ".join(problems))
+    if problems := reconcile_guard_events(cluster):
+        log("join-guard-event-postponed", cluster=cluster.name, why=" ".join(problems))
 
 
 def _can_tag(member: Member) -> bool:

@@ -8,6 +8,7 @@ from typing import Any
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.health.new_servers import completion_advice
 from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.cluster.model.unconfigured import ADDED, unconfigured_annotation, unconfigured_servers
@@ -67,13 +68,13 @@ def configure_server(kube: Kube, topology: Topology, pod: str, credentials: Cred
 
 
 @contextmanager
-def advising_completion(kube: Kube, cluster: str, credentials: Credentials, servers: int | None) -> Iterator[None]:
+def advising_completion(cluster: ClusterHandle, servers: int | None) -> Iterator[None]:
     """If the block times out and leaves a recorded server, advise the runs that complete or remove that server."""
     try:
         yield
     except TimedOut as error:
         with suppress(StepError):  # The timeout is more important than its advice.
-            if unconfigured_servers(kube.cluster(cluster)):
-                snapshot = read_cluster(kube, cluster, credentials)
+            if unconfigured_servers(cluster.read()):
+                snapshot = read_cluster(cluster)
                 error.advice += completion_advice(snapshot.cluster, snapshot.topology, servers)
         raise

@@ -14,7 +14,7 @@ from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, Credent
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import RECEIVED_SQL, executed, wait_for_gtids
 from steps.cluster.health.named_locks import take_named_lock
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.kill import kill_if_connected
 from steps.cluster.operations.repair.fence import ENABLE_SQL
 from steps.cluster.state.activity.load import ACTION_DISABLED_SQL, MEMBER_ACTION
@@ -44,7 +44,7 @@ _IS_EXEMPT = "SELECT 1 FROM mysql.global_grants WHERE (user, host, priv) = (%s, 
 class Primary:
     """An administrator's session on a primary."""
 
-    kube: Kube
+    cluster: ClusterHandle
     topology: Topology
     member: Member
     credentials: Credentials
@@ -104,7 +104,7 @@ class Primary:
 
     def _exempt_routers(self, *, is_exempt: bool) -> None:
         """A Router writes to the cluster metadata when it starts. Its account cannot change any other table."""
-        router = router_login(self.kube, self.topology.cluster, self.credentials)
+        router = router_login(self.cluster, self.credentials)
         if router is None:
             raise Temporary(f"The Secret of the Routers of {self.topology.cluster} cannot be read.")
         if bool(query(self.connection, _IS_EXEMPT, [router.user])) != is_exempt:
@@ -113,27 +113,27 @@ class Primary:
 
 
 @contextmanager
-def open_primary(kube: Kube, cluster: str) -> Iterator[Primary]:
+def open_primary(cluster: ClusterHandle) -> Iterator[Primary]:
     """Connect without changing anything. Raise Temporary if there is no primary."""
-    credentials = find_login(kube, kube.cluster(cluster)).credentials
-    topology = read_topology(kube, cluster, credentials=credentials)
+    credentials = find_login(cluster.kube, cluster.read()).credentials
+    topology = read_topology(cluster.with_credentials(credentials))
     if (member := topology.primary) is None:
         raise Temporary(f"{cluster} has no single primary: {topology.summary()}")
     with member.session(credentials, read_timeout=120) as connection:
         query(connection, f"SET SESSION {NO_CLIENT_LIMITS}, lock_wait_timeout = {BLOCKING_SECONDS}")
-        yield Primary(kube, topology, member, credentials, connection)
+        yield Primary(cluster, topology, member, credentials, connection)
 
 
 @contextmanager
-def control_primary(kube: Kube, cluster: str, *, is_follower: bool = False) -> Iterator[Primary]:
+def control_primary(cluster: ClusterHandle, *, is_follower: bool = False) -> Iterator[Primary]:
     """Connect as the only session that may replay or change the fence. A run ends a follower's session that hangs."""
-    with open_primary(kube, cluster) as primary:
+    with open_primary(cluster) as primary:
         connection = primary.connection
         primary.admit_operator()
         if is_follower:
             query(connection, "SET SESSION wait_timeout = 120")  # This releases the lock if the pod's node is lost.
             busy = f"Another session holds the lock {LOCK} on {primary.member.pod}."
-            take_named_lock(connection, LOCK, 0, busy, cluster=cluster, pod=primary.member.pod)
+            take_named_lock(connection, LOCK, 0, busy, cluster=cluster.name, pod=primary.member.pod)
         else:
             while not query(connection, "SELECT GET_LOCK(%s, %s)", [LOCK, HANDOVER_SECONDS])[0][0]:
                 if holder := query(connection, "SELECT IS_USED_LOCK(%s)", [LOCK])[0][0]:
@@ -144,19 +144,19 @@ def control_primary(kube: Kube, cluster: str, *, is_follower: bool = False) -> I
 
 @contextmanager
 def admitting_operator(
-    kube: Kube, cluster: str, also: Callable[[Topology, Credentials], None] | None = None
+    cluster: ClusterHandle, also: Callable[[Topology, Credentials], None] | None = None
 ) -> Iterator[None]:
     """Call `Primary.admit_operator` on each new primary during the block. `also` gets each topology that is read."""
 
     def watch(has_ended: threading.Event) -> None:
         while not has_ended.wait(WATCH_SECONDS):
             with suppress(StepError):  # This is repeated, and check-cluster reports a primary that stays closed.
-                credentials = find_login(kube, kube.cluster(cluster)).credentials
-                topology = read_topology(kube, cluster, credentials=credentials)
+                credentials = find_login(cluster.kube, cluster.read()).credentials
+                topology = read_topology(cluster.with_credentials(credentials))
                 if also:
                     also(topology, credentials)
                 if topology.primary and not any(view.writable for view in topology.views.values()):
-                    with open_primary(kube, cluster) as primary:
+                    with open_primary(cluster) as primary:
                         primary.admit_operator()
 
     with in_background(watch):
@@ -164,9 +164,9 @@ def admitting_operator(
 
 
 @contextmanager
-def changing_standby(kube: Kube, cluster: str) -> Iterator[None]:
+def changing_standby(cluster: ClusterHandle) -> Iterator[None]:
     """Stand in for the follower while a run holds the cluster lock. Its channel would block a switch or a clone."""
-    with suppress(Temporary), control_primary(kube, cluster):
+    with suppress(Temporary), control_primary(cluster):
         pass
-    with admitting_operator(kube, cluster):
+    with admitting_operator(cluster):
         yield

@@ -14,7 +14,7 @@ from steps.cluster.model.application_account import (
     is_secret_of,
     read_accounts,
 )
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.names import SYSTEM_SCHEMAS
 from steps.core.parameters import OBJECT_NAME
 
@@ -49,7 +49,7 @@ class ApplicationLogin:
         return [each for each in (self.account.hash, self.account.old_hash) if each]
 
 
-def read_logins(kube: Kube, cluster: str, connection: Connection) -> list[ApplicationLogin]:
+def read_logins(cluster: ClusterHandle, connection: Connection) -> list[ApplicationLogin]:
     """Return the cluster's logins, except those that a run of `create-database` has not finished."""
     marked = {user for (user,) in query(connection, _MARKED_USERS)}
     schemas = [name for (name,) in query(connection, "SHOW DATABASES") if name not in SYSTEM_SCHEMAS]
@@ -58,13 +58,13 @@ def read_logins(kube: Kube, cluster: str, connection: Connection) -> list[Applic
     for user in sorted(marked | guessed):
         account = next((each for each in read_accounts(connection, user) if each.host == "%"), Account())
         # In a restored copy, the account names the Secret of the source cluster.
-        unique = digest_secret(cluster, user) if user in marked else ""
-        names = dict.fromkeys([account.secret, default_secret(cluster, user), unique])
-        candidates = (kube.find("secrets", name) for name in names if name and not OBJECT_NAME.problem(name))
-        secret = next((each for each in candidates if each and is_secret_of(each, cluster, user)), None)
+        unique = digest_secret(cluster.name, user) if user in marked else ""
+        names = dict.fromkeys([account.secret, default_secret(cluster.name, user), unique])
+        candidates = (cluster.kube.find("secrets", name) for name in names if name and not OBJECT_NAME.problem(name))
+        secret = next((each for each in candidates if each and is_secret_of(each, cluster.name, user)), None)
         if secret and UNFINISHED not in secret["metadata"]["annotations"]:
             name = secret["metadata"]["name"]
-            logins.append(ApplicationLogin(user, name, account, kube.secret(name).get("password", "")))
+            logins.append(ApplicationLogin(user, name, account, cluster.kube.secret(name).get("password", "")))
         elif user in marked and not secret:
             logins.append(ApplicationLogin(user, "", account))
     return logins

@@ -6,7 +6,8 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 
-from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.client import CLUSTERS
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import role_of
 from steps.core.timestamps import format_time
@@ -86,5 +87,5 @@ def status_of(cluster: Cluster) -> FollowerStatus:
     return FollowerStatus(standby_id=standby_id)
 
 
-def save_status(kube: Kube, cluster: str, status: FollowerStatus) -> None:
-    kube.annotate(CLUSTERS, cluster, {ANNOTATION: json.dumps(asdict(status))})
+def save_status(cluster: ClusterHandle, status: FollowerStatus) -> None:
+    cluster.kube.annotate(CLUSTERS, cluster.name, {ANNOTATION: json.dumps(asdict(status))})

@@ -7,6 +7,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.clients.mysql.error_numbers import LOGIN_DENIED, cause_number
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.names import router_secret
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.operator.accounts import ROUTER_KEYS, operator_login
@@ -44,16 +45,16 @@ def find_login(kube: Kube, cluster: Cluster) -> Login:
     # A single server rejects the Secret while it is being initialized, or if it has missed a change of the password.
     root_error = rejections[0] if len(rejections) > errors.count(0) else 0
     with suppress(StepError, KeyError):
-        operator = replace(operator_login(kube, cluster.name, root), eventual=True, waits_if_full=True)
+        operator = replace(operator_login(ClusterHandle(kube, cluster.name), root), eventual=True, waits_if_full=True)
         if map_in_threads(lambda address: _login_error(address, operator), addresses).count(0) > errors.count(0):
             return Login(operator, root_error, is_operator=True)
     return Login(root, root_error)
 
 
-def router_login(kube: Kube, cluster: str, root: Credentials) -> Credentials | None:
+def router_login(cluster: ClusterHandle, root: Credentials) -> Credentials | None:
     """Return the Routers' account, or None if its Secret cannot be read."""
     try:
-        secret = kube.secret(router_secret(cluster))
+        secret = cluster.kube.secret(router_secret(cluster.name))
         return replace(root, user=secret[ROUTER_KEYS[0]], password=secret[ROUTER_KEYS[1]], waits_if_full=False)
     except StepError, KeyError:
         return None

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from steps.clients.mysql.connection import Connection, Credentials, query
-from steps.cluster.model.client import Kube
+from steps.clients.mysql.connection import Connection, query
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import read_topology
 from steps.core.errors import Temporary
 
@@ -17,12 +17,12 @@ _ACTION = "SELECT 1 FROM performance_schema.threads WHERE name = 'thread/group_r
 
 
 @contextmanager
-def primary_session(kube: Kube, cluster: str, credentials: Credentials) -> Iterator[Any]:
+def primary_session(cluster: ClusterHandle) -> Iterator[Any]:
     """Connect directly to a cluster's primary. Raise Temporary if there is none or it does not respond."""
-    topology = read_topology(kube, cluster, credentials=credentials)
+    topology = read_topology(cluster)
     if topology.primary is None:
         raise Temporary(f"Cluster {cluster} currently has no primary: {topology.summary()}")
-    with topology.primary.session(credentials) as connection:
+    with topology.primary.session(cluster.credentials) as connection:
         yield connection
 
 

@@ -18,8 +18,7 @@ from steps.clients.kube.pods import address_of, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, close, connect, query, session
 from steps.clients.mysql.error_numbers import LOGIN_DENIED
 from steps.clients.mysql.tls import NOT_VERIFIED, REJECTIONS, UnverifiedPeer
-from steps.cluster.model.client import Kube
-from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused
 from steps.core.threads import map_in_threads
@@ -401,23 +400,19 @@ def server_addresses(pods: list[Object]) -> dict[str, str]:
     return {name_of(pod): address_of(pod) for pod in pods}
 
 
-def read_topology(
-    kube: Kube, cluster: str, *, credentials: Credentials | None = None, timeout: float = 3.0
-) -> Topology:
+def read_topology(cluster: ClusterHandle, *, timeout: float = 3.0) -> Topology:
     """Read the current topology of a cluster.
 
     Args:
-        credentials: An account that exists on every member. Defaults to the cluster's administrator.
         timeout: Seconds to wait for each member. All members are queried in parallel.
 
     Raises:
         BadParameters: The cluster does not exist.
     """
-    resource = kube.cluster(cluster)
-    login = credentials or root_credentials(kube, resource)
-    addresses = server_addresses(kube.servers(cluster))
-    views, unreachable = read_views(addresses, login, timeout=timeout)
-    return DifferentRows.of(resource).mark(majority_topology(cluster, resource.server_count, views, unreachable))
+    resource = cluster.read()
+    addresses = server_addresses(cluster.servers())
+    views, unreachable = read_views(addresses, cluster.credentials, timeout=timeout)
+    return DifferentRows.of(resource).mark(majority_topology(cluster.name, resource.server_count, views, unreachable))
 
 
 def executed_gtids(address: str, pod: str, credentials: Credentials, timeout: float) -> str:

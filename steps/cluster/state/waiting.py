@@ -7,8 +7,7 @@ from dataclasses import dataclass, field, replace
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.pods import backoff_reason, is_ready, name_of, why_not_ready
-from steps.clients.mysql.connection import Credentials
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.cluster_set import ClusterSet, cluster_set_of
 from steps.cluster.state.member_progress import READ_INTERVAL_SECONDS, read_progress
@@ -127,18 +126,20 @@ class ClusterSnapshot:
         ]
 
 
-def read_cluster(kube: Kube, cluster: str, credentials: Credentials) -> ClusterSnapshot:
+def read_cluster(cluster: ClusterHandle) -> ClusterSnapshot:
     """Read the InnoDBCluster, its pods and every member's view of the group."""
-    resource = kube.cluster(cluster)
-    servers, routers = kube.servers(cluster), kube.routers(cluster)
-    views, unreachable = read_views(server_addresses(servers), credentials)
-    topology = DifferentRows.of(resource).mark(majority_topology(cluster, resource.server_count, views, unreachable))
+    resource = cluster.read()
+    servers, routers = cluster.servers(), cluster.routers()
+    views, unreachable = read_views(server_addresses(servers), cluster.credentials)
+    topology = DifferentRows.of(resource).mark(
+        majority_topology(cluster.name, resource.server_count, views, unreachable)
+    )
     return ClusterSnapshot(
         cluster=resource,
         servers=servers,
         routers=routers,
         topology=topology,
-        pending=read_pending_work(topology, servers, credentials),
+        pending=read_pending_work(topology, servers, cluster.credentials),
     )
 
 
@@ -153,7 +154,7 @@ def missing_primary(topology: Topology) -> str:
 
 
 def read_settled_cluster(
-    kube: Kube, cluster: str, credentials: Credentials, *, seconds: float = OPERATOR_SECONDS, is_new: bool = False
+    cluster: ClusterHandle, *, seconds: float = OPERATOR_SECONDS, is_new: bool = False
 ) -> ClusterSnapshot:
     """Wait until no failover is in progress and the operator has set up all servers, then return a snapshot.
 
@@ -166,7 +167,7 @@ def read_settled_cluster(
     logged: list[str] = []
     attempts = poll(seconds, interval=0.5)
     for _ in attempts:
-        snapshot = read_cluster(kube, cluster, credentials)
+        snapshot = read_cluster(cluster)
         goal, limit, reasons = "the operator has finished setting up the servers", seconds, snapshot.pending.reasons()
         if missing := missing_primary(snapshot.topology):
             goal, limit, reasons = "the failover has finished", min(seconds, FAILOVER_SECONDS), [missing]
@@ -179,13 +180,11 @@ def read_settled_cluster(
         if reasons != logged:
             log("condition-unmet", goal=f"{cluster}: {goal}", missing="; ".join(reasons))
             logged = reasons
-    return replace(snapshot, cluster_set=cluster_set_of(snapshot.topology, credentials))
+    return replace(snapshot, cluster_set=cluster_set_of(snapshot.topology, cluster.credentials))
 
 
 def wait_until(
-    kube: Kube,
-    cluster: str,
-    credentials: Credentials,
+    cluster: ClusterHandle,
     unmet: Callable[[ClusterSnapshot], str],
     *,
     what: str,
@@ -215,14 +214,14 @@ def wait_until(
     logged = ""
     reported: set[str] = set()
     snapshot: ClusterSnapshot | None = None
-    attempts = ProgressWait(deadline, interval, stall_seconds)
+    attempts = ProgressWait(deadline, interval, stall_seconds, cluster.renew_lease)
     measured_at = 0.0
     for elapsed in attempts:
         try:
-            snapshot = read_cluster(kube, cluster, credentials)
+            snapshot = read_cluster(cluster)
             if elapsed - measured_at >= READ_INTERVAL_SECONDS:
                 measured_at = elapsed
-                _observe(attempts, kube, snapshot, credentials, joining)
+                _observe(attempts, cluster, snapshot, joining)
             missing = unmet(snapshot)
         except Temporary as error:  # Keep polling, for example while the API server restarts.
             missing = str(error)
@@ -232,7 +231,7 @@ def wait_until(
         if snapshot and is_rejected(snapshot.cluster) and not snapshot.servers:
             raise ClusterRejected(
                 f"The operator rejected InnoDBCluster {cluster}. To see the reason, run: kubectl describe "
-                f"innodbcluster {cluster} -n {kube.namespace}"
+                f"innodbcluster {cluster} -n {cluster.namespace}"
             )
         if missing != logged:
             log("condition-unmet", goal=what, missing=missing, seconds=round(attempts.elapsed, 1))
@@ -254,14 +253,12 @@ def wait_until(
     raise WaitTimedOut(" ".join(filter(None, [failure, state, blocked, readings, advice])), readings)
 
 
-def _observe(
-    wait: ProgressWait, kube: Kube, snapshot: ClusterSnapshot, root: Credentials, joining: Collection[str]
-) -> None:
-    topology = snapshot.topology
+def _observe(wait: ProgressWait, cluster: ClusterHandle, snapshot: ClusterSnapshot, joining: Collection[str]) -> None:
+    topology, root = snapshot.topology, cluster.credentials
     for pod, address in server_addresses(snapshot.servers).items():
         if address and pod in joining:
             with suppress(NotFound, Forbidden):
                 # A new server has only the operator's account until it has the group's data.
-                login = root if pod in topology.views else operator_login(kube, topology.cluster, root)
+                login = root if pod in topology.views else operator_login(cluster, root)
                 if measure := read_progress(pod, address, topology.primary, login):
                     wait.observe(measure)

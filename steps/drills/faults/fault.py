@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
-from steps.cluster.model.client import Kube
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.activity.administrators import administrator_refusals
 from steps.cluster.state.topology import Member, Topology, read_topology
@@ -30,16 +30,14 @@ class FaultContext:
         run: Name of the drill's workflow.
     """
 
-    kube: Kube
-    cluster: str
-    credentials: Credentials
+    cluster: ClusterHandle
     run: str = ""
     switch_rules: SwitchRules = SwitchRules()
 
     def administrator_refusals(self) -> list[str]:
         """Return a refusal if a client could lose writes when the primary's pod is deleted."""
-        topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
-        return administrator_refusals(topology, self.credentials)
+        topology = read_topology(self.cluster)
+        return administrator_refusals(topology, self.cluster.credentials)
 
 
 class Fault:
@@ -156,7 +154,7 @@ class Fault:
 
 def pid_file(context: FaultContext, target: FaultTarget) -> str:
     """Query a server for the path of its pid file."""
-    with session(target.initial_pod.address, SERVER_PORT, context.credentials, what=target.pod) as connection:
+    with session(target.initial_pod.address, SERVER_PORT, context.cluster.credentials, what=target.pod) as connection:
         return str(query(connection, "SELECT @@pid_file")[0][0])
 
 
@@ -170,7 +168,7 @@ def signal_server(context: FaultContext, target: FaultTarget, script: str, *, fi
         StepError: The command failed.
     """
     command = ["sh", "-c", f"pid=$(cat {shlex.quote(file or pid_file(context, target))}) && {script}"]
-    completed = context.kube.execute(target.pod, "mysql", command, timeout=10.0)
+    completed = context.cluster.kube.execute(target.pod, "mysql", command, timeout=10.0)
     if completed.exit_code:
         raise StepError(
             f"The kill command in {target.pod} failed with exit code {completed.exit_code}: {completed.stderr[:300]}"

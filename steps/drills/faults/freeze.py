@@ -59,7 +59,7 @@ class Freeze(Fault):
         """Identify the mysqld process from its PID file."""
         primary = topology.primary
         assert primary is not None
-        with primary.session(context.credentials) as connection:
+        with primary.session(context.cluster.credentials) as connection:
             pid_file = str(query(connection, "SELECT @@pid_file")[0][0])
         pid, started = _run(context, primary.pod, _IDENTIFY % shlex.quote(pid_file)).split()
         return ServerProcess(int(pid), int(started))
@@ -146,7 +146,7 @@ def _resume(context: FaultContext, pod: str, uid: str, container: str, process: 
 
 def _is_same_container(context: FaultContext, pod: str, uid: str, container: str) -> bool:
     """Return whether the pod still has the UID `uid` and the container ID `container`."""
-    pod_object = context.kube.find("pods", pod)
+    pod_object = context.cluster.kube.find("pods", pod)
     current = pod_sample(0.0, pod_object) if pod_object is not None else None
     return current is not None and current.uid == uid and current.container == container
 
@@ -159,7 +159,7 @@ def _signal(context: FaultContext, pod: str, process: ServerProcess, signal: str
 
 
 def _run(context: FaultContext, pod: str, script: str) -> str:
-    completed = context.kube.execute(pod, "mysql", ["sh", "-c", script], timeout=_EXEC_TIMEOUT)
+    completed = context.cluster.kube.execute(pod, "mysql", ["sh", "-c", script], timeout=_EXEC_TIMEOUT)
     if completed.exit_code or not completed.stdout.strip():
         error = completed.stderr[:300]
         raise StepError(f"A command in container mysql of {pod} failed with exit code {completed.exit_code}: {error}")

@@ -62,7 +62,7 @@ class Partition(Fault):
     def cluster_preconditions(self, context: FaultContext, target: FaultTarget) -> list[str]:
         """Refuse if the run cannot manage NetworkPolicies, or if a policy would not isolate the pod."""
         reasons = []
-        kube = context.kube
+        kube = context.cluster.kube
         for verb in ("create", "list", "delete"):
             if not kube.may(verb, "networkpolicies", group="networking.k8s.io", namespace=kube.namespace):
                 reasons.append(
@@ -94,9 +94,9 @@ class Partition(Fault):
         self._interrupted.clear()
         manifest = policy(context, target.pod)
         try:
-            context.kube.create("networkpolicies", manifest)
+            context.cluster.kube.create("networkpolicies", manifest)
         except Conflict:  # Reuse the NetworkPolicy that an earlier attempt of this drill created.
-            context.kube.get("networkpolicies", manifest["metadata"]["name"])
+            context.cluster.kube.get("networkpolicies", manifest["metadata"]["name"])
         for _ in poll(ENFORCEMENT_TIMEOUT, interval=0.1):
             if self._interrupted.is_set():
                 break
@@ -135,14 +135,14 @@ class Partition(Fault):
         )
 
     def stop(self, context: FaultContext, target: FaultTarget) -> None:
-        remove(context.kube, context.run)
+        remove(context.cluster.kube, context.run)
 
     def verify_ended(self, context: FaultContext, target: FaultTarget) -> str:
         """Verify that the NetworkPolicy is deleted, and that the server is reachable again."""
-        if remaining := policies_of_run(context.kube, context.run):
+        if remaining := policies_of_run(context.cluster.kube, context.run):
             raise StepError(f"NetworkPolicy {remaining[0]} still exists")
         name = policy_name(context.run)
-        pod = context.kube.find("pods", target.pod)
+        pod = context.cluster.kube.find("pods", target.pod)
         if pod is None or pod["metadata"].get("uid") != target.initial_pod.uid:
             return f"NetworkPolicy {name} was deleted, and the isolated pod no longer exists"
         address = target.initial_pod.address
@@ -153,7 +153,7 @@ class Partition(Fault):
 
     def undo(self, context: FaultContext, previous_state: dict[str, Any]) -> list[str]:
         """Delete the NetworkPolicies that carry this run's label."""
-        return [f"NetworkPolicy {name} deleted" for name in remove(context.kube, context.run)]
+        return [f"NetworkPolicy {name} deleted" for name in remove(context.cluster.kube, context.run)]
 
 
 def policy_name(run: str) -> str:
@@ -162,16 +162,16 @@ def policy_name(run: str) -> str:
 
 def policy(context: FaultContext, pod: str) -> Object:
     """Return the NetworkPolicy that isolates a pod, with the drill's Workflow as its owner."""
-    lock = cluster_lock.read(context.kube.cluster(context.cluster))
+    lock = cluster_lock.read(context.cluster.read())
     annotations = {EXPIRES: lock.expires} if lock is not None and lock.expires else {}
     metadata: Object = {
         "name": policy_name(context.run),
-        "namespace": context.kube.namespace,
+        "namespace": context.cluster.namespace,
         "labels": {"app.kubernetes.io/part-of": "tiphys", DRILL_LABEL: context.run},
-        "annotations": {"tiphys.dev/cluster": context.cluster, "tiphys.dev/since": now(), **annotations},
+        "annotations": {"tiphys.dev/cluster": context.cluster.name, "tiphys.dev/since": now(), **annotations},
     }
     try:
-        if owner := owner_of(context.kube, context.run):
+        if owner := owner_of(context.cluster.kube, context.run):
             metadata["ownerReferences"] = [owner]
     except Forbidden, NotFound:
         pass  # Omit the owner reference. The undo step or the `reap` workflow normally deletes the policy anyway.

@@ -77,7 +77,7 @@ class DeletePod(_GracefulShutdown):
 
     def inject(self, context: FaultContext, target: FaultTarget) -> None:
         """Delete the pod by its UID, so that a replacement with the same name is not deleted."""
-        context.kube.delete("pods", target.pod, uid=target.initial_pod.uid)
+        context.cluster.kube.delete("pods", target.pod, uid=target.initial_pod.uid)
 
     def proof(self, target: FaultTarget, evidence: Evidence) -> Proof | None:
         """Return proof of the fault once the deleted pod has stopped and the member has left the group."""

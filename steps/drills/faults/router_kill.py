@@ -36,7 +36,7 @@ class RouterKill(Fault):
 
     def router(self, context: FaultContext) -> PodSample | None:
         """Choose the first ready Router in order of pod name."""
-        samples = [pod_sample(0.0, pod, ROUTER_CONTAINER) for pod in context.kube.routers(context.cluster)]
+        samples = [pod_sample(0.0, pod, ROUTER_CONTAINER) for pod in context.cluster.routers()]
         return next((sample for sample in sorted(samples, key=lambda sample: sample.pod) if sample.ready), None)
 
     def target_preconditions(self, target: FaultTarget) -> list[str]:
@@ -56,7 +56,9 @@ class RouterKill(Fault):
         handler.
         """
         assert target.router is not None
-        completed = context.kube.execute(target.router.pod, ROUTER_CONTAINER, ["sh", "-c", _SCRIPT], timeout=10.0)
+        completed = context.cluster.kube.execute(
+            target.router.pod, ROUTER_CONTAINER, ["sh", "-c", _SCRIPT], timeout=10.0
+        )
         if completed.exit_code:
             raise StepError(
                 f"The kill command in {target.router.pod} failed with exit code {completed.exit_code}: "

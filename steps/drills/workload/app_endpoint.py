@@ -6,6 +6,7 @@ from urllib.parse import urlsplit
 import click
 
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declared import with_declared
 from steps.core.errors import BadParameters
 from steps.drills.options import APP_URL, APP_URL_ANNOTATION, NO_APP_URL
@@ -30,7 +31,7 @@ class AppEndpoint:
         return urlsplit(self.url).hostname or ""
 
 
-def find_app_endpoint(kube: Kube, cluster: str, app_url: str | None, *, verify_tls: bool = True) -> AppEndpoint | None:
+def find_app_endpoint(cluster: ClusterHandle, app_url: str | None, *, verify_tls: bool = True) -> AppEndpoint | None:
     """Return the application to monitor, or None if none is configured.
 
     If `app_url` is None, the URL is read from the cluster's annotation.
@@ -40,7 +41,7 @@ def find_app_endpoint(kube: Kube, cluster: str, app_url: str | None, *, verify_t
     """
     url = app_url
     if url is None:
-        resource = with_declared(kube, kube.cluster(cluster))
+        resource = with_declared(cluster.kube, cluster.read())
         annotation = str(resource.annotations.get(APP_URL_ANNOTATION) or "")
         try:
             url = APP_URL.convert(annotation, None, None) if annotation else None
@@ -50,7 +51,7 @@ def find_app_endpoint(kube: Kube, cluster: str, app_url: str | None, *, verify_t
             ) from error
     if url is None or url == NO_APP_URL:
         return None
-    return AppEndpoint(url, _service_address(kube, urlsplit(url).hostname or ""), verify_tls)
+    return AppEndpoint(url, _service_address(cluster.kube, urlsplit(url).hostname or ""), verify_tls)
 
 
 def _service_address(kube: Kube, host: str) -> str:

@@ -21,8 +21,8 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from types import TracebackType
 
-from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, require_verified_router
-from steps.cluster.model.client import Kube
+from steps.clients.mysql.connection import ROUTER_RW_PORT, require_verified_router
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state import ledger as ledger_table
 from steps.cluster.state.primary import primary_session
 from steps.core.errors import BadParameters, Refused, StepError, TimedOut
@@ -122,7 +122,7 @@ def _format_downtime(seconds: float | None) -> str:
 
 
 def endpoint_to_watch(
-    kube: Kube, cluster: str, app_url: str | None, verify_tls: bool, *, measure: bool
+    cluster: ClusterHandle, app_url: str | None, verify_tls: bool, *, measure: bool
 ) -> AppEndpoint | None:
     """Return the application to monitor, or None if none is configured or `measure` is false.
 
@@ -131,7 +131,7 @@ def endpoint_to_watch(
     """
     if not measure and app_url is not None:
         raise BadParameters("app-url requires measure=true. Set measure=true, or omit app-url.")
-    return find_app_endpoint(kube, cluster, app_url, verify_tls=verify_tls) if measure else None
+    return find_app_endpoint(cluster, app_url, verify_tls=verify_tls) if measure else None
 
 
 @dataclass
@@ -152,16 +152,14 @@ class WorkloadMeasurement:
 
     def __init__(
         self,
-        kube: Kube,
-        cluster: str,
-        credentials: Credentials,
+        cluster: ClusterHandle,
         run: str,
         *,
         app_endpoint: AppEndpoint | None = None,
         stop_reason: Callable[[], str] = lambda: "",
         interval: float = INTERVAL_SECONDS,
     ) -> None:
-        self._kube, self._cluster, self._credentials, self._run = kube, cluster, credentials, run
+        self._cluster, self._run = cluster, run
         self._stop_reason, self._app_endpoint = stop_reason, app_endpoint
         self._clock = Clock()
         self._http_clients = HttpClients(app_endpoint, self._clock) if app_endpoint else None
@@ -170,8 +168,8 @@ class WorkloadMeasurement:
         self._steady_from = 0.0
         self._settings = ExitStack()
         self._running = self._ledger_cleared = False
-        endpoint = Endpoint(kube.service_address(cluster), ROUTER_RW_PORT, credentials)
-        require_verified_router(endpoint.host, credentials)
+        endpoint = Endpoint(cluster.kube.service_address(cluster.name), ROUTER_RW_PORT, cluster.credentials)
+        require_verified_router(endpoint.host, cluster.credentials)
         self._ledger = WorkloadClients(run, endpoint, None, self._clock, interval=interval, writers=WRITERS, readers=0)
 
     def __enter__(self) -> WorkloadMeasurement:
@@ -246,8 +244,8 @@ class WorkloadMeasurement:
         """
         threading.Event().wait(SETTLE_SECONDS)
         until = self._clock()
-        record = _Record(self._run, self._cluster, self._stop_clients())
-        verification = verify(self._kube, record)
+        record = _Record(self._run, self._cluster.name, self._stop_clients())
+        verification = verify(self._cluster.kube, record)
         self._ledger_cleared = True
         self._on_primary(prepare=False)
         acknowledged, started = record.acknowledged("write"), self._steady_from
@@ -322,12 +320,12 @@ class WorkloadMeasurement:
             self._on_primary(prepare=False)
         except StepError as error:
             # Only log the error, because the exit handler or `reap` removes the test rows once there is a primary.
-            log("ledger-not-cleared", cluster=self._cluster, why=str(error))
+            log("ledger-not-cleared", cluster=self._cluster.name, why=str(error))
 
     def _on_primary(self, *, prepare: bool) -> None:
         """If `prepare` is true, set up the table for this run's test writes. Otherwise remove the run's test rows."""
-        with primary_session(self._kube, self._cluster, self._credentials) as connection:
+        with primary_session(self._cluster) as connection:
             if prepare:
                 ledger_table.prepare(connection, self._run)
             else:
-                clear_unless_diverged(self._kube, self._cluster, self._credentials, connection, {self._run})
+                clear_unless_diverged(self._cluster, connection, {self._run})

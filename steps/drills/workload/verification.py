@@ -12,6 +12,7 @@ from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.clients.mysql.held_gtids import wait_for_gtids
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state import ledger as rows
 from steps.cluster.state.topology import RECOVERING, Member, Topology, read_topology
 from steps.core.errors import BadParameters, Temporary
@@ -184,7 +185,7 @@ def verify(kube: Kube, record: ClientHistory, *, keep_ledger: bool = False) -> V
     """
     cluster = kube.cluster(record.cluster)
     credentials = root_credentials(kube, cluster)
-    topology = _with_primary(kube, record.cluster, credentials)
+    topology = _with_primary(ClusterHandle(kube, record.cluster, credentials))
     if topology.primary is None:
         unreachable = [f"{pod}: {error}" for pod, error in topology.unreachable.items()]
         log("primary-missing", group=topology.summary())
@@ -206,9 +207,7 @@ def _with_backlog(copy: LedgerCopy, topology: Topology, credentials: Credentials
     return replace(copy, note=f"{copy.note} ({describe_backlog(member, topology.primary, credentials)})")
 
 
-def clear_unless_diverged(
-    kube: Kube, cluster: str, credentials: Credentials, primary: Connection, runs: Collection[str]
-) -> list[str]:
+def clear_unless_diverged(cluster: ClusterHandle, primary: Connection, runs: Collection[str]) -> list[str]:
     """Remove the test rows of `runs` unless they differ between members, and return the runs that were cleared.
 
     Use this for runs that may have ended without calling `verify`. `primary` is a connection to the primary.
@@ -217,11 +216,11 @@ def clear_unless_diverged(
         Temporary: The primary became unavailable.
     """
     if runs and rows.exists(primary):
-        topology = read_topology(kube, cluster, credentials=credentials)
+        topology = read_topology(cluster)
         if topology.primary is not None and topology.secondaries:
             known = {run for table, run in rows.evidence(primary) if table == "tiphys.ledger"}
             for run in () if known else runs:
-                _read_and_keep_evidence(topology, credentials, run, CLEANUP_CATCH_UP_SECONDS)
+                _read_and_keep_evidence(topology, cluster.credentials, run, CLEANUP_CATCH_UP_SECONDS)
     return rows.clear_all(primary, runs)
 
 
@@ -259,10 +258,10 @@ def _read_members(
     return [copy for copy, _ in read], {copy.pod: ids for copy, ids in read if ids is not None}
 
 
-def _with_primary(kube: Kube, cluster: str, credentials: Credentials) -> Topology:
+def _with_primary(cluster: ClusterHandle) -> Topology:
     """Wait up to `FIND_SECONDS` for a primary, and return the last topology that was read."""
     for _ in poll(FIND_SECONDS, interval=1.0):
-        topology = read_topology(kube, cluster, credentials=credentials)
+        topology = read_topology(cluster)
         if topology.primary is not None and topology.primary.address:
             break
     return topology

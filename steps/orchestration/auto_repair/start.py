@@ -6,6 +6,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.cluster.health.finding import CRITICAL
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.auto_repair import AUTO_REPAIR, CURES, RepairPolicy
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import StepError
@@ -30,16 +31,16 @@ def start_after_check(kube: Kube, cluster: Cluster, checked: CheckedCluster) -> 
     try:
         is_requested = RepairPolicy.of(cluster).is_requested
         if is_requested and (has_incident(checked) or read_record(kube, AUTO_REPAIR, cluster).get("tried")):
-            start_unless_running(kube, cluster.name)
+            start_unless_running(ClusterHandle(kube, cluster.name))
     except StepError as error:
         log("warning-given", message=f"The automatic repair of {cluster.name} was not started: {error}")
 
 
-def start_unless_running(kube: Kube, cluster: str) -> None:
-    if running := unfinished_runs(kube.all("workflows", f"{TEMPLATE_LABEL}={AUTO_REPAIR}"), cluster):
-        log("incident-known", cluster=cluster, run=name_of(running[0]))
+def start_unless_running(cluster: ClusterHandle) -> None:
+    if running := unfinished_runs(cluster.kube.all("workflows", f"{TEMPLATE_LABEL}={AUTO_REPAIR}"), cluster.name):
+        log("incident-known", cluster=cluster.name, run=name_of(running[0]))
     else:
-        create_run(kube, automatic_run(kube, AUTO_REPAIR, {"cluster": cluster}))
+        create_run(cluster.kube, automatic_run(cluster.kube, AUTO_REPAIR, {"cluster": cluster.name}))
 
 
 def automatic_run(kube: Kube, runbook: str, parameters: dict[str, str]) -> Object:

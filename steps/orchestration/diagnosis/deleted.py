@@ -12,6 +12,7 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.cluster.health.finding import CRITICAL, Finding
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import is_claim_of
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.old_volumes import earlier_claims
@@ -39,26 +40,26 @@ def ask_for_version(cluster: str, namespace: str) -> Advice:
     return manual(f"{action}\n{command} -p version=LAST_VERSION", reason)
 
 
-def deleted_cluster(kube: Kube, cluster: str, severity: str = CRITICAL) -> list[Finding]:
+def deleted_cluster(cluster: ClusterHandle, severity: str = CRITICAL) -> list[Finding]:
     """Report the volumes of a cluster that has no InnoDBCluster."""
-    claims = earlier_claims(kube, cluster, None)
+    claims = earlier_claims(cluster, None)
     if not claims:
         return []
     names = [name_of(claim) for claim in claims]
     seen = f"there is no InnoDBCluster {cluster}, but its volumes remain (PVC {', '.join(names)})"
     catalog = catalog_or_error()
-    backup = None if isinstance(catalog, str) else newest_backup(catalog, cluster, kube.namespace, claims)
+    backup = None if isinstance(catalog, str) else newest_backup(catalog, cluster.name, cluster.namespace, claims)
     if backup:
         reason = f"{sentence(seen)} This starts it on them, with the version and the settings in backup {backup.name}."
-        cure = submit("deploy-cluster", reason, cluster=cluster)
+        cure = submit("deploy-cluster", reason, cluster=cluster.name)
     else:
-        cure = ask_for_version(cluster, kube.namespace)
+        cure = ask_for_version(cluster.name, cluster.namespace)
     advice = [cure]
-    if own := [name_of(claim) for claim in claims if is_claim_of(claim, cluster)]:
-        action = f"Only if it was deleted on purpose, run:\nkubectl delete pvc {' '.join(own)} -n {kube.namespace}"
+    if own := [name_of(claim) for claim in claims if is_claim_of(claim, cluster.name)]:
+        action = f"Only if it was deleted on purpose, run:\nkubectl delete pvc {' '.join(own)} -n {cluster.namespace}"
         advice.append(manual(action, f"Deleting the volumes of {cluster} destroys its data.", Risk.DATA_LOSS))
     finding = Finding(CHECK, severity, seen, "the cluster was deleted, but its data was not", advice=advice)
-    return [finding.in_namespace(kube.namespace)]
+    return [finding.in_namespace(cluster.namespace)]
 
 
 def lost_cluster(cluster: str, namespace: str) -> list[Finding]:
@@ -90,7 +91,7 @@ def unfinished_deletion(cluster: Cluster, servers: Sequence[Object]) -> list[Fin
 def recreated_cluster(kube: Kube, cluster: Cluster) -> list[Finding]:
     """Report a new InnoDBCluster that the operator cannot set up, because its volumes have earlier accounts."""
     try:
-        claims = [] if cluster.is_initialized else earlier_claims(kube, cluster.name, cluster)
+        claims = [] if cluster.is_initialized else earlier_claims(ClusterHandle(kube, cluster.name), cluster)
     except Forbidden:
         return []
     if not claims:

@@ -15,6 +15,7 @@ from steps.cluster.health.stalls.findings import judge_sessions, judge_shortages
 from steps.cluster.health.stalls.routers import check_routers
 from steps.cluster.health.storage import new_volume_advice
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.unconfigured import unconfigured_servers
 from steps.cluster.operations.repair.failed_rejoin import failed_rejoins
@@ -79,15 +80,15 @@ def _repeats(finding: Finding, cause: Finding) -> bool:
     return finding.check != "disk" or finding.severity == OK or finding.seen.partition(":")[0] in cause.seen.split()
 
 
-def diagnose_cluster(kube: Kube, cluster: str) -> Diagnosis:
-    login = find_login(kube, kube.cluster(cluster))
-    return diagnose(kube, read_cluster(kube, cluster, login.credentials), login)
+def diagnose_cluster(cluster: ClusterHandle) -> Diagnosis:
+    login = find_login(cluster.kube, cluster.read())
+    return diagnose(cluster.kube, read_cluster(cluster.with_credentials(login.credentials)), login)
 
 
 def diagnose(kube: Kube, snapshot: ClusterSnapshot, login: Login, timeout: float = 5.0) -> Diagnosis:
     """Diagnose a cluster as far as the step's permissions allow."""
     cluster, credentials, namespace = snapshot.cluster, login.credentials, kube.namespace
-    survey = Surveyor(kube, cluster.name, credentials).survey()
+    survey = Surveyor(ClusterHandle(kube, cluster.name, credentials)).survey()
     resources = read_resources(kube, cluster, credentials, survey)
     recreated = recreated_cluster(kube, cluster)
     secret = [] if recreated else causes.rejected_secret(cluster, login)  # deploy-cluster also sets root's password.

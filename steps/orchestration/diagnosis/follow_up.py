@@ -6,8 +6,9 @@ from typing import Any
 
 from steps.clients.kube.workflows import arguments_of
 from steps.cluster.model import client
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.protection import ASKS
-from steps.core.advice import CLAIMED, CLAIMS, Advice, Risk, check_cluster, manual, take_risk
+from steps.core.advice import CLAIMED, CLAIMS, Advice, Risk, check_cluster, manual
 from steps.core.log import log
 from steps.core.outputs import outputs_folder
 from steps.core.parameters import as_text
@@ -18,13 +19,19 @@ from steps.core.threads import start_daemon
 DIAGNOSIS_SECONDS = 60
 
 
-def follow_up(runbook: str, values: Mapping[str, Any], *, is_refused: bool) -> list[Advice]:
-    """Return the real run after a dry run, and the advice of the diagnosis after a refusal or a cure."""
+def follow_up(
+    runbook: str, values: Mapping[str, Any], *, is_refused: bool, planned: Risk | None = None
+) -> list[Advice]:
+    """Return the real run after a dry run, and the advice of the diagnosis after a refusal or a cure.
+
+    Args:
+        planned: The risk of the dry run's plan, if the step knows it.
+    """
     if (outputs_folder() / ASKS).exists():
         return []  # The step runs again after the approval.
     declaration = declarations().get(runbook)
     if values.get("dry_run") and not is_refused:
-        return _contained(values, lambda kube: [_real_run(kube, runbook, declaration, values)])
+        return _contained(values, lambda kube: [_real_run(kube, runbook, _risk(declaration, values, planned))])
     if is_refused or (declaration and declaration.cures) or values.get("allow_diverged"):
         return remaining_advice(runbook, values)
     return []
@@ -43,10 +50,9 @@ def _contained(values: Mapping[str, Any], read: Callable[[client.Kube], list[Adv
         return [check_cluster(values["cluster"], "The state after the run is unknown.")]
 
 
-def _real_run(kube: client.Kube, runbook: str, declaration: Declaration | None, values: Mapping[str, Any]) -> Advice:
+def _real_run(kube: client.Kube, runbook: str, risk: Risk) -> Advice:
     arguments = arguments_of(kube.get("workflows", os.environ["TIPHYS_WORKFLOW"]))
     parameters = without_defaults(runbook, arguments | {"dry-run": "false"})
-    risk = _risk(declaration, values)
     reason = "The dry run found no obstacle."
     if risk is Risk.DATA_LOSS:
         reason += " Anything that its plan deletes or replaces is lost."
@@ -57,9 +63,8 @@ def _real_run(kube: client.Kube, runbook: str, declaration: Declaration | None, 
     return advice
 
 
-def _risk(declaration: Declaration | None, values: Mapping[str, Any]) -> Risk:
-    """Return the risk of the dry run's plan or, if the step has noted none, the worst that the runbook can do."""
-    planned = take_risk()
+def _risk(declaration: Declaration | None, values: Mapping[str, Any], planned: Risk | None) -> Risk:
+    """Return the risk of the dry run's plan or, if that is unknown, the worst that the runbook can do."""
     if declaration and planned:
         # A custom runbook is excluded, because its other steps can do more than this one has planned.
         return planned
@@ -78,7 +83,7 @@ def _remaining(kube: client.Kube, runbook: str, values: Mapping[str, Any]) -> li
     name = values["cluster"]
     if (cluster := kube.find_cluster(name)) is None or cluster.is_being_deleted:
         return []
-    advice = diagnose_cluster(kube, name).next(name)
+    advice = diagnose_cluster(ClusterHandle(kube, name)).next(name)
     own = {"dry-run": "false"} | {key.replace("_", "-"): as_text(value) for key, value in values.items()}
     others = [each for each in advice if each.runbook != runbook or not each.parameters.items() <= own.items()]
     if advice and not others:

@@ -28,7 +28,7 @@ def resume(change: _Change) -> None:
         # There is no cluster lock that would show an interruption, so the runbook decides if there was one.
         change.earlier = replace(change.earlier, history=change.history_store.read())
         if change.may_have_changed() and not change.dry_run:
-            wait_for_group_action(change.kube, change.cluster)
+            wait_for_group_action(change.handle)
     elif change.interrupted:
         _resume_interrupted(change, change.interrupted)
 
@@ -37,13 +37,13 @@ def _resume_interrupted(change: _Change, lock: ClusterLock) -> None:
     began = f"An earlier attempt of this run began the change at {lock.since}."
     change.earlier = EarlierAttempts(change.earlier.change or began)
     if change.declaration.name != "repair-cluster":
-        make_way_for_repair(change.kube, change.cluster)
+        make_way_for_repair(change.handle)
     with change.history_store.updating() as history:
         last_seen = history.updated or datetime.fromisoformat(lock.since).timestamp()
         history.interruptions.append(max(0.0, time.time() - last_seen))
     change.earlier = replace(change.earlier, history=history)
     if change.switch_rules():
-        wait_for_group_action(change.kube, change.cluster, change.stop_reason)
+        wait_for_group_action(change.handle, change.stop_reason)
 
 
 def _has_record(change: _Change) -> bool:
@@ -61,12 +61,12 @@ def _restore_record(change: _Change) -> str:
     """
     if not _has_record(change):
         return ""
-    resource = change.kube.cluster(change.cluster)
+    resource = change.handle.read()
     if (record := past_runs.find(change.kube, resource, change.run_name)) is None:
         return ""
     if record.state and cluster_lock.read(resource) is None:
         lock = ClusterLock(change.workflow, record.operation, record.at, record.state)
-        acquire_lock(change.kube, change.cluster, lock)
+        acquire_lock(change.handle, lock)
     verb = "began" if change.records_start else "completed"
     return f"An earlier attempt of this run {verb} the change at {record.at}."
 
@@ -76,6 +76,6 @@ def store_record(change: _Change, state: dict[str, Any]) -> None:
         return
     record = past_runs.PastRun(workflow=change.run_name, operation=change.declaration.name, state=state)
     try:
-        past_runs.add(change.kube, change.cluster, record)
+        past_runs.add(change.handle, record)
     except StepError as error:  # The record is needed only if this pod is lost, so the change goes on.
         log("history-unavailable", cluster=change.cluster, why=str(error))

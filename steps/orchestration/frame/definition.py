@@ -16,11 +16,11 @@ from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.auto_repair import CURES, RepairPolicy, is_automatic
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.switching.rules import SwitchRules
-from steps.cluster.state.group import Group
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster
 from steps.core.blocker import Blocker, split_blockers
 from steps.core.declare import TargetOptions
@@ -100,6 +100,10 @@ class ChangeDefinition[Options: TargetOptions, Outputs, Found](ABC):
             summary: The text of a run that changed nothing. It is empty once `apply` has started.
         """
 
+    def find_credentials(self) -> Credentials:
+        """Return the account with which the run logs in. This is called once, when the account is first needed."""
+        return root_credentials(self.kube, self.resource)
+
     def roll_back(self) -> str:
         """Revert a failed attempt with the declared function, and return a sentence about the result, if any."""
         if not self.declaration.rollback:
@@ -146,7 +150,7 @@ class ChangeDefinition[Options: TargetOptions, Outputs, Found](ABC):
             # The journal is written before the annotation, and it outlives a deleted cluster.
             if journal.find(self.kube, self.workflow) is not None:
                 return True
-            return self.kube.find_cluster(self.cluster) is not None and self.interrupted is not None
+            return self.handle.find() is not None and self.interrupted is not None
         except StepError:
             return True
 
@@ -173,16 +177,20 @@ class ChangeDefinition[Options: TargetOptions, Outputs, Found](ABC):
     @cached_property
     def resource(self) -> Cluster:
         """The InnoDBCluster before this attempt changed it."""
-        return self.kube.cluster(self.cluster)
+        return self.handle.read()
 
     @cached_property
+    def handle(self) -> ClusterHandle:
+        return ClusterHandle(self.kube, self.cluster, find_credentials=self.find_credentials)
+
+    @property
     def credentials(self) -> Credentials:
-        return root_credentials(self.kube, self.resource)
+        return self.handle.credentials
 
     @cached_property
     def snapshot(self) -> ClusterSnapshot:
         """The pods and the topology at the time of the plan."""
-        return read_settled_cluster(self.kube, self.cluster, self.credentials)
+        return read_settled_cluster(self.handle)
 
     @cached_property
     def interrupted(self) -> ClusterLock | None:
@@ -199,12 +207,8 @@ class ChangeDefinition[Options: TargetOptions, Outputs, Found](ABC):
         return None
 
     @property
-    def group(self) -> Group:
-        return Group(kube=self.kube, cluster=self.cluster, credentials=self.credentials)
-
-    @property
     def history_store(self) -> HistoryStore:
-        return HistoryStore(self.kube, self.cluster, self.workflow)
+        return HistoryStore(self.handle, self.workflow)
 
     @property
     def run_name(self) -> str:

@@ -8,6 +8,7 @@ from functools import cached_property
 from steps.cluster.model.standby_role import role_of
 from steps.cluster.operations.switching.rules import LONG_PAUSE_SECONDS
 from steps.cluster.state.primary import primary_session
+from steps.cluster.state.topology import read_topology
 from steps.core.declare import TargetOptions
 from steps.core.errors import StepError, Temporary, VerdictFail
 from steps.core.text import counted
@@ -58,9 +59,7 @@ class MeasuredChange[Options: TargetOptions, Outputs, Found](Change[Options, Out
         options = self.options
         if options.app_verify_tls is None:  # The runbook does not monitor an application.
             return None
-        return endpoint_to_watch(
-            self.kube, self.cluster, options.app_url, options.app_verify_tls, measure=options.measure
-        )
+        return endpoint_to_watch(self.handle, options.app_url, options.app_verify_tls, measure=options.measure)
 
     def note_plan(self, plan: Plan[Found]) -> None:
         self.measures = self.measures and plan.measures and role_of(self.resource).is_primary
@@ -78,9 +77,7 @@ class MeasuredChange[Options: TargetOptions, Outputs, Found](Change[Options, Out
             yield
             return
         clients = WorkloadMeasurement(
-            self.kube,
-            self.cluster,
-            self.credentials,
+            self.handle,
             self.workflow,
             app_endpoint=self.app_endpoint,
             stop_reason=self.stop_reason,
@@ -154,11 +151,11 @@ class MeasuredChange[Options: TargetOptions, Outputs, Found](Change[Options, Out
     def current_primary(self) -> str:
         """Return the primary's pod for the outputs, or an empty string if it cannot be determined."""
         try:
-            return self.group.topology().primary_pod
+            return read_topology(self.handle).primary_pod
         except StepError:
             return ""
 
     def _delete_test_rows(self) -> None:
         """Delete the rows that the clients of an interrupted attempt have written."""
-        with primary_session(self.kube, self.cluster, self.credentials) as connection:
-            clear_unless_diverged(self.kube, self.cluster, self.credentials, connection, {self.workflow})
+        with primary_session(self.handle) as connection:
+            clear_unless_diverged(self.handle, connection, {self.workflow})

@@ -30,6 +30,7 @@ class Plan[Found]:
         waits_for_move: False if the change cannot disturb a move from another server, although its runbook could.
         switches: Whether the change switches the primary, so that the plan must name the sessions in its way.
         risk: What this plan can cost, for the advice after a dry run. The default is the worst that the runbook can do.
+            It takes effect if the outputs derive from `OutputsWithRisk`.
     """
 
     actions: Sequence[str] = ()

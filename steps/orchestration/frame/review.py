@@ -8,7 +8,6 @@ from steps.cluster.health.primary_state import primary_state_warnings
 from steps.cluster.model.move_record import active_move, move_refusals
 from steps.cluster.operations.switching.review import review_switch
 from steps.cluster.operations.switching.rules import SwitchRules
-from steps.core.advice import note_risk
 from steps.core.blocker import cures
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -33,7 +32,6 @@ def reviewed_plan[Found](change: _Change[Found]) -> Plan[Found]:
         plan = _reviewed_for_start(change, plan)
     for warning in plan.warnings:
         log("warning-given", message=warning)
-    note_risk(plan.risk)
     return plan
 
 

@@ -26,7 +26,7 @@ from steps.cluster.operations.restarts.soundness import warn_of_unsound_members
 from steps.cluster.operations.standby_fence import changing_standby
 from steps.core.advice import offer_only
 from steps.core.errors import Refused, StepError, Temporary
-from steps.core.outputs import PLAN, reporting_unchanged, write_output
+from steps.core.outputs import PLAN, OutputsWithRisk, reporting_unchanged, write_output
 from steps.core.termination import refuse_if_stopped
 from steps.core.text import DRY_RUN
 from steps.orchestration.frame.attempts import resume, store_record
@@ -59,7 +59,7 @@ class Runner[Outputs, Found]:
                 outputs = change.outputs(change.describe_refusal(plan), plan.found) if change.dry_run else None
                 raise change.refusal(plan, outputs)
             if summary := self._reason_to_end(plan):
-                return change.outputs(summary, plan.found)
+                return _with_risk(change.outputs(summary, plan.found), plan)
         self._write_plan(plan)
         if change.records_start:
             store_record(change, {})
@@ -82,7 +82,8 @@ class Runner[Outputs, Found]:
             raise change.refusal(plan, outputs(decision))
         approval = Approval.of_preflight(change.kube, change.options, self._asks(plan))
         if change.dry_run:
-            return outputs(Decision(text=plan.nothing_to_do or plan.describe(change.cluster, DRY_RUN), found=found))
+            text = plan.nothing_to_do or plan.describe(change.cluster, DRY_RUN)
+            return _with_risk(outputs(Decision(text=text, found=found)), plan)
         if approval.is_needed:
             text = self._request_approval(approval, plan)
             return outputs(Decision(text=text, go=True, needs_approval=True, found=found))
@@ -161,21 +162,20 @@ class Runner[Outputs, Found]:
         return error
 
     def _enter_guards(self, stack: ExitStack) -> None:
-        kube, cluster = self._change.kube, self._change.cluster
         rules = self._declaration
         if rules.on_standby and role_of(self._change.resource).must_be_fenced:
-            stack.enter_context(changing_standby(kube, cluster))
+            stack.enter_context(changing_standby(self._change.handle))
         if rules.joins_members:
-            stack.enter_context(guarding_joins(kube, cluster))
+            stack.enter_context(guarding_joins(self._change.handle))
         if rules.moves_primary:
-            stack.enter_context(keeping_events(kube, cluster, must_succeed=True))
+            stack.enter_context(keeping_events(self._change.handle, must_succeed=True))
 
     def _check_joined_members(self) -> None:
         change = self._change
         if not self._declaration.cures:
-            warn_of_unsound_members(change.kube, change.cluster)
+            warn_of_unsound_members(change.handle)
         if change.adds_guard_events:
-            update_guard_events(change.kube, change.cluster)
+            update_guard_events(change.handle)
 
     @contextmanager
     def _locked(self, plan: Plan[Found]) -> Iterator[None]:
@@ -184,22 +184,21 @@ class Runner[Outputs, Found]:
             yield
             return
         change = self._change
-        kube, cluster, workflow = change.kube, change.cluster, change.workflow
         state = with_rollback_mark(plan.state)
         if rules := change.switch_rules():
             state = {**state, **rules.lock_state()}
         with hold_lock(
-            kube, cluster, workflow, self._declaration.name, state=state, expires_after=plan.seconds
+            change.handle, change.workflow, self._declaration.name, state=state, expires_after=plan.seconds
         ) as held:
             change.held = held
             yield
             held.keep()
         store_record(change, {} if self._declaration.rollback else held.lock.previous_state)
         try:
-            retry_temporary(lambda: cluster_lock.release(kube, cluster, workflow), RELEASE_SECONDS)
+            retry_temporary(lambda: cluster_lock.release(change.handle, change.workflow), RELEASE_SECONDS)
         except StepError as error:
             raise StepError(
-                f"The change is complete, but {cluster} is still locked by this run: {str(error).rstrip('.')}. "
+                f"The change is complete, but {change.cluster} is still locked by this run: {str(error).rstrip('.')}. "
                 "The exit handler or the CronWorkflow reap will release the lock within minutes."
             ) from error
 
@@ -223,3 +222,7 @@ class Runner[Outputs, Found]:
             summary = complete_summary(outputs.summary, self._final_history, change.earlier.history.actions)
             outputs = replace(outputs, summary=summary)
         return cast(Outputs, outputs)
+
+
+def _with_risk[Outputs](outputs: Outputs, plan: Plan[Any]) -> Outputs:
+    return replace(outputs, risk=plan.risk) if isinstance(outputs, OutputsWithRisk) else outputs

@@ -20,7 +20,7 @@ from steps.core.digests import require_unchanged
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log, set_step
 from steps.core.optional_reports import discard_unstorable_reports, without_report_command, without_reports
-from steps.core.outputs import printable_outputs, reporting_unchanged, write_next, write_outputs
+from steps.core.outputs import OutputsWithRisk, printable_outputs, reporting_unchanged, write_next, write_outputs
 from steps.core.own_pod import own_pod
 from steps.core.runbook import declarations
 from steps.core.step_result import RUNBOOK, correction, exit_with_error, one_line, record_reason, summarize_run
@@ -39,7 +39,6 @@ def _run(command: StepCommand, values: dict[str, Any]) -> None:
     set_step(str(command.name))
     started = time.monotonic()
     advice.take_offered()
-    advice.take_risk()
     take_caveats()
     log("step-started", **{key: value for key, value in values.items() if "password" not in key})
     try:
@@ -78,14 +77,17 @@ def _conclude(
     command: StepCommand, values: dict[str, Any], outputs: Any, error: StepError | None = None
 ) -> tuple[Any, list[advice.Advice]]:
     """Return a step's final outputs and advice. Neither refers to a report that cannot be stored."""
-    entries = _advice_after(command, values, error)
+    planned = outputs.risk if isinstance(outputs, OutputsWithRisk) else None
+    entries = _advice_after(command, values, error, planned)
     if discard_unstorable_reports(command.outputs):
         outputs = without_reports(outputs)
         entries = [without_report_command(each, values.get("namespace", "")) for each in entries]
     return outputs, [*entries, *take_caveats()]
 
 
-def _advice_after(command: StepCommand, values: dict[str, Any], error: StepError | None = None) -> list[advice.Advice]:
+def _advice_after(
+    command: StepCommand, values: dict[str, Any], error: StepError | None, planned: advice.Risk | None
+) -> list[advice.Advice]:
     """Return the advice that a step has given, or else the default for the way in which it has ended."""
     offered, cluster = advice.take_offered(), values.get("cluster") or ""
     given = [*(error.advice if error else ()), *(offered or ())]
@@ -97,7 +99,7 @@ def _advice_after(command: StepCommand, values: dict[str, Any], error: StepError
     runbook = os.environ.get(RUNBOOK)
     is_last = command.name == runbook or values.get("dry_run") or (error and command.role)
     if runbook and cluster and "namespace" in values and is_last and not isinstance(error, BadParameters):
-        given = follow_up(runbook, values, is_refused=bool(error))
+        given = follow_up(runbook, values, is_refused=bool(error), planned=planned)
     return given or ([correction(str(error))] if error else [])
 
 

@@ -12,6 +12,7 @@ from steps.clients.mysql.reserved import is_too_many_connections
 from steps.clients.mysql.tls import UnverifiedPeer
 from steps.cluster.health.servers import is_full
 from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator import log as operator_log
 from steps.cluster.model.operator import names
 from steps.cluster.model.resource import Cluster
@@ -75,8 +76,7 @@ class Collector:
         credentials: The administrator's account, or None if it could not be read.
     """
 
-    def __init__(self, kube: Kube, cluster: str, operator_namespace: str, seconds: float = SOURCE_SECONDS) -> None:
-        self._kube = kube
+    def __init__(self, cluster: ClusterHandle, operator_namespace: str, seconds: float = SOURCE_SECONDS) -> None:
         self._cluster = cluster
         self._operator_namespace = operator_namespace
         self._seconds = seconds
@@ -85,11 +85,11 @@ class Collector:
 
     def collect(self, since: datetime) -> Evidence:
         """Read every source of evidence. A source that cannot be read is listed in the result's `gaps`."""
-        kube, cluster, gatherer = self._kube, self._cluster, Gatherer(self._seconds)
+        kube, cluster, gatherer = self._cluster.kube, self._cluster.name, Gatherer(self._seconds)
         start, at = gatherer.start, datetime.now(UTC)
         reading_resource = start("InnoDBCluster", lambda: Cluster(kube.get(CLUSTERS, cluster)))
-        reading_servers = start("Server pods", lambda: kube.servers(cluster))
-        reading_routers = start("Router pods", lambda: kube.routers(cluster))
+        reading_servers = start("Server pods", lambda: self._cluster.servers())
+        reading_routers = start("Router pods", lambda: self._cluster.routers())
         reading_claims = start("Volume claims", lambda: kube.all("persistentvolumeclaims"))
         reading_runs = start("Runs of Tiphys", lambda: attribution.of_cluster(kube.all("workflows"), cluster))
         reading_operator = start(
@@ -180,17 +180,17 @@ class Collector:
         for pod in pods:
             for run, previous, _ in container_runs(pod):
                 source = f"{'Previous log' if previous else 'Log'} of {run.pod}, container {run.container}"
-                read = partial(_tail, self._kube, run, previous, (LOG_LINES, LOG_BYTES), source, gatherer.gaps)
+                read = partial(_tail, self._cluster.kube, run, previous, (LOG_LINES, LOG_BYTES), source, gatherer.gaps)
                 readings[run] = gatherer.start(source, read)
         return readings
 
     def _events(self, name: str) -> list[Object]:
-        events = self._kube.all("events", fields=f"involvedObject.name={name}")
+        events = self._cluster.kube.all("events", fields=f"involvedObject.name={name}")
         return sorted(events, key=lambda event: str(event_time(event)))[-EVENTS_PER_OBJECT:]
 
     def _node(self, name: str) -> Object:
         """Return a node's taints and status. Omit annotations and images, which may expose other teams' data."""
-        node = self._kube.get("nodes", name)
+        node = self._cluster.kube.get("nodes", name)
         status = {key: lookup(node, "status", key) for key in ("conditions", "capacity", "allocatable", "nodeInfo")}
         spec = {key: lookup(node, "spec", key) for key in ("unschedulable", "taints")}
         return {"kind": "Node", "metadata": {"name": name}, "spec": spec, "status": status}
@@ -199,21 +199,21 @@ class Collector:
         spec = lookup(resource, "spec") or {}
         named = {name for kind, name in references(spec, optional=True) if kind == "Secret"}
         generated = (names.admin_secret, names.router_secret, names.backup_secret)
-        named |= {spec.get("secretName", ""), *(secret_name(self._cluster) for secret_name in generated)}
+        named |= {spec.get("secretName", ""), *(secret_name(self._cluster.name) for secret_name in generated)}
         return sorted(filter(None, named))
 
     def _secret(self, name: str) -> set[str]:
-        return secret_values(self._kube.find("secrets", name) or {})
+        return secret_values(self._cluster.kube.find("secrets", name) or {})
 
     def _operator_log(self, gaps: list[Gap]) -> str:
-        kube = self._kube.within(self._operator_namespace)
+        kube = self._cluster.kube.within(self._operator_namespace)
         pods = [pod for pod in kube.all("pods") if name_of(pod).startswith(OPERATOR)]
         if not pods:
             raise StepError(f"Namespace {kube.namespace} has no pod whose name starts with {OPERATOR}.")
         runs = sorted((run, previous) for pod in pods[:3] for run, previous, _ in container_runs(pod))
         limits = (OPERATOR_LINES, OPERATOR_BYTES)
         text = "".join(_tail(kube, run, previous, limits, "Log of the operator", gaps) for run, previous in runs)
-        return operator_log.own_lines(text, self._kube.namespace, self._cluster)
+        return operator_log.own_lines(text, self._cluster.namespace, self._cluster.name)
 
 
 def _tail(kube: Kube, run: ContainerRun, previous: bool, limits: tuple[int, int], source: str, gaps: list[Gap]) -> str:

@@ -6,7 +6,7 @@ from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.health import servers
 from steps.cluster.health.finding import CRITICAL, UNKNOWN, WARNING, Finding, health, unknown
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.facts.read_facts import read_facts_of_snapshot
 from steps.cluster.state.facts.read_servers import read_servers
 from steps.cluster.state.topology import majority_topology, read_views, server_addresses
@@ -33,48 +33,48 @@ def needs_primary(evidence: Evidence) -> bool:
     return bool(evidence.servers) and not set(evidence.primaries) - leaving
 
 
-def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds: float) -> None:
+def wait_for_primary(cluster: ClusterHandle, seconds: float) -> None:
     """Wait up to about `seconds` until the group has a writable primary whose pod is not terminating."""
 
     def has_primary() -> bool:
-        pods = kube.servers(cluster)
-        views, silent = read_views(server_addresses(pods), credentials, timeout=QUERY_SECONDS)
+        pods = cluster.servers()
+        views, silent = read_views(server_addresses(pods), cluster.credentials, timeout=QUERY_SECONDS)
         staying = {name_of(pod) for pod in pods if not is_terminating(pod)}
         return any(
             member.is_primary and member.pod in staying and member.pod in views and views[member.pod].writable
-            for member in majority_topology(cluster, len(pods), views, silent).members
+            for member in majority_topology(cluster.name, len(pods), views, silent).members
         )
 
-    log("election-awaited", cluster=cluster, seconds=seconds)
+    log("election-awaited", cluster=cluster.name, seconds=seconds)
     for _ in poll(seconds, interval=1.0):
         if Gatherer().start("primary", has_primary).result():
             return
 
 
-def check(kube: Kube, cluster: str, credentials: Credentials | None) -> list[Finding]:
+def check(cluster: ClusterHandle, credentials: Credentials | None) -> list[Finding]:
     """Run the diagnosis, and the checks of check-cluster that cover the group, the Routers and the servers."""
-    return check_and_advise(kube, cluster, credentials)[0]
+    return check_and_advise(cluster, credentials)[0]
 
 
-def check_and_advise(kube: Kube, cluster: str, credentials: Credentials | None) -> tuple[list[Finding], Diagnosis]:
+def check_and_advise(cluster: ClusterHandle, credentials: Credentials | None) -> tuple[list[Finding], Diagnosis]:
     if credentials is None:
         return [unknown("health", "the root account could not be read")], Diagnosis()
 
     def group() -> list[Finding]:
-        snapshot = read_cluster(kube, cluster, credentials)
-        return judge_facts(read_facts_of_snapshot(kube, snapshot, credentials, timeout=QUERY_SECONDS))
+        snapshot = read_cluster(cluster.with_credentials(credentials))
+        return judge_facts(read_facts_of_snapshot(cluster.kube, snapshot, credentials, timeout=QUERY_SECONDS))
 
     def each_server() -> list[Finding]:
-        states = read_servers(server_addresses(kube.servers(cluster)), credentials, QUERY_SECONDS)
+        states = read_servers(server_addresses(cluster.servers()), credentials, QUERY_SECONDS)
         judges = (servers.judge_lag, servers.judge_connections, servers.judge_certificates, servers.judge_clocks)
         return [finding for judge in judges for finding in judge(states)]
 
     gatherer = Gatherer(HEALTH_SECONDS)
     readings = [gatherer.start("health", group), gatherer.start("servers", each_server)]
-    diagnosis = gatherer.start("diagnosis", lambda: diagnose_cluster(kube, cluster)).result() or Diagnosis()
+    diagnosis = gatherer.start("diagnosis", lambda: diagnose_cluster(cluster)).result() or Diagnosis()
     findings = diagnosis.explain([finding for reading in readings for finding in reading.result() or []])
     findings += [unknown(gap.source, gap.reason) for gap in gatherer.gaps]
-    return [each.in_namespace(kube.namespace) for each in findings], diagnosis
+    return [each.in_namespace(cluster.namespace) for each in findings], diagnosis
 
 
 def overall(findings: Sequence[Finding], evidence: Evidence) -> str:

@@ -25,6 +25,7 @@ from steps.cluster.health.sizes import suggest_sizes
 from steps.cluster.health.standby import judge_role
 from steps.cluster.health.storage import judge_claim_sizes
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declared import read_declarations
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import role_of
@@ -72,12 +73,7 @@ class CheckedCluster:
 
 
 def inspect_cluster(
-    kube: Kube,
-    cluster: str,
-    backups: Catalog | str,
-    last_runs: dict[str, Object] | None,
-    *,
-    timeout: float = 5.0,
+    cluster: ClusterHandle, backups: Catalog | str, last_runs: dict[str, Object] | None, *, timeout: float = 5.0
 ) -> Inspection:
     """Collect all data that check-cluster evaluates, without changing anything.
 
@@ -89,28 +85,30 @@ def inspect_cluster(
     Raises:
         BadParameters: The cluster does not exist.
     """
-    login = find_login(kube, kube.cluster(cluster))
+    login = find_login(cluster.kube, cluster.read())
     credentials = login.credentials
-    snapshot = read_settled_cluster(kube, cluster, credentials, seconds=REGISTRATION_SECONDS)
+    snapshot = read_settled_cluster(cluster.with_credentials(credentials), seconds=REGISTRATION_SECONDS)
     servers = read_servers(server_addresses(snapshot.servers), credentials, timeout)
     if not role_of(snapshot.cluster).is_primary:
         servers = [replace(each, recovery_channel=False) for each in servers]  # That channel is the follower's.
-    config, config_error = read_config(kube, cluster)
-    declarations = read_declarations(kube)
+    config, config_error = read_config(cluster)
+    declarations = read_declarations(cluster.kube)
     resource = declarations.apply(snapshot.cluster)
-    facts = read_facts_of_snapshot(kube, snapshot, credentials, timeout=timeout, with_errant=False)
-    diagnosis = diagnose(kube, snapshot, login, timeout)
-    latest = [] if isinstance(backups, str) else backups.of(cluster, kube.namespace)
-    placement = read_placement(kube, snapshot.cluster, snapshot.servers, snapshot.routers)
-    protection = backup_status(resource, backups, read_backup_limit(kube))
+    facts = read_facts_of_snapshot(cluster.kube, snapshot, credentials, timeout=timeout, with_errant=False)
+    diagnosis = diagnose(cluster.kube, snapshot, login, timeout)
+    latest = [] if isinstance(backups, str) else backups.of(cluster.name, cluster.namespace)
+    placement = read_placement(cluster.kube, snapshot.cluster, snapshot.servers, snapshot.routers)
+    protection = backup_status(resource, backups, read_backup_limit(cluster.kube))
     archiving = read_archiving(resource, backups)
     return Inspection(
         facts=replace(facts, errant=diagnosis.errant),
         diagnosis=diagnosis,
         servers=servers,
         placement=placement,
-        sizes=[*suggest_sizes(resource, placement, servers), *_check_claims(kube, resource)],
-        volumes=with_remedies(kube, resource, credentials, read_volumes(kube, snapshot.servers, servers)),
+        sizes=[*suggest_sizes(resource, placement, servers), *_check_claims(cluster.kube, resource)],
+        volumes=with_remedies(
+            cluster.kube, resource, credentials, read_volumes(cluster.kube, snapshot.servers, servers)
+        ),
         mycnf=snapshot.cluster.mycnf,
         config=config,
         config_error=config_error,
@@ -119,25 +117,25 @@ def inspect_cluster(
         comparison=diagnosis.comparison,
         declaration=[
             *judge_declaration(declarations, snapshot.cluster),
-            *check_schedules(kube, resource),
+            *check_schedules(cluster.kube, resource),
             *suggest_protection(resource),
         ],
         accounts=[
-            *check_accounts(kube, snapshot.topology, credentials, timeout),
-            *check_logins(kube, snapshot, credentials, timeout),
+            *check_accounts(cluster.kube, snapshot.topology, credentials, timeout),
+            *check_logins(cluster.kube, snapshot, credentials, timeout),
         ],
         backup_volume=[
-            *check_backup_volume(cluster, latest[0].standalone_size if latest else 0),
-            *check_last_backup(kube, resource, last_runs),
+            *check_backup_volume(cluster.name, latest[0].standalone_size if latest else 0),
+            *check_last_backup(cluster.kube, resource, last_runs),
         ],
         move=check_move(snapshot, credentials, timeout),
         join_guard=check_join_guard(resource, snapshot.topology, credentials, timeout),
-        certificates=check_certificates(kube, resource, servers),
+        certificates=check_certificates(cluster.kube, resource, servers),
         keys=list(check_keys(resource, backups)),
         mirrors=check_mirrors(resource, backups),
         standby=judge_role(resource, time.time()),
-        replicas=check_replicas(kube, snapshot, credentials, timeout),
-        runs=check_runs(kube, cluster),
+        replicas=check_replicas(cluster.kube, snapshot, credentials, timeout),
+        runs=check_runs(cluster.kube, cluster.name),
         estimate=estimate_to_present(protection, archiving, backups),
         max_rto=max_rto_of(resource),
     )
@@ -151,14 +149,9 @@ def _check_claims(kube: Kube, cluster: Cluster) -> list[Finding]:
 
 
 def examine(
-    kube: Kube,
-    cluster: str,
-    backups: Catalog | str,
-    last_runs: dict[str, Object] | None = None,
-    *,
-    timeout: float = 5.0,
+    cluster: ClusterHandle, backups: Catalog | str, last_runs: dict[str, Object] | None = None, *, timeout: float = 5.0
 ) -> CheckedCluster:
     """Inspect a cluster and run all checks on the result."""
-    inspection = inspect_cluster(kube, cluster, backups, last_runs, timeout=timeout)
-    findings = [finding.in_namespace(kube.namespace) for finding in judge_all(inspection)]
-    return CheckedCluster(inspection, findings, kube.namespace)
+    inspection = inspect_cluster(cluster, backups, last_runs, timeout=timeout)
+    findings = [finding.in_namespace(cluster.namespace) for finding in judge_all(inspection)]
+    return CheckedCluster(inspection, findings, cluster.namespace)

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from pkgutil import resolve_name
 from typing import Any
 
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import Refused
 lazy from steps.cluster.locks import hold
 lazy from steps.cluster.locks.hold import HeldLock
@@ -45,7 +46,9 @@ def hold_lock(
     """
     function = os.environ.get(FUNCTION)
     state = with_rollback_mark(state or {})
-    with hold.hold_lock(kube, cluster, workflow, runbook, state=state, expires_after=expires_after) as held:
+    with hold.hold_lock(
+        ClusterHandle(kube, cluster), workflow, runbook, state=state, expires_after=expires_after
+    ) as held:
         try:
             yield held
         except Exception:

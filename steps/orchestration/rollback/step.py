@@ -13,6 +13,7 @@ from steps.cluster.locks.journal import Entry
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.options import workflow as workflow_option
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.event_handover import keeping_events, resume_events
@@ -49,7 +50,7 @@ def roll_back_run(namespace: str, cluster: str, workflow: str, keep_ledger: bool
     elif resource is not None and lock is not None:
         roll_back(kube, resource, lock)
     elif resource is not None:
-        resume_events(kube, cluster)
+        resume_events(ClusterHandle(kube, cluster))
     if (entry := journal.find(kube, workflow)) is not None:
         roll_back_entry(kube, entry)
     if resource is None:
@@ -68,13 +69,14 @@ def roll_back(kube: Kube, cluster: Cluster, lock: ClusterLock) -> None:
     The copy of the lock in the cleanup journal is then kept, so that `roll_back_entry` reports the cordoned node later.
     """
     name = cluster.name
+    handle = ClusterHandle(kube, name)
     try:
-        _revert_changes(kube, name, lock)
+        _revert_changes(handle, lock)
     except CordonNotRemoved:
-        cluster_lock.release(kube, name, lock.workflow)
-        journal.add(kube, name, lock)
+        cluster_lock.release(handle, lock.workflow)
+        journal.add(handle, lock)
     else:
-        cluster_lock.release(kube, name, lock.workflow)
+        cluster_lock.release(handle, lock.workflow)
     log("lock-released", cluster=name, workflow=lock.workflow)
 
 
@@ -83,28 +85,28 @@ def roll_back_entry(kube: Kube, entry: Entry) -> None:
 
     The entry is removed afterwards. This works even if the run's cluster has been deleted.
     """
-    _revert_changes(kube, entry.cluster, entry.lock)
+    _revert_changes(ClusterHandle(kube, entry.cluster), entry.lock)
     journal.remove(kube, entry.lock.workflow)
     log("journal-entry-removed", cluster=entry.cluster, workflow=entry.lock.workflow)
 
 
-def _revert_changes(kube: Kube, name: str, lock: ClusterLock) -> None:
+def _revert_changes(cluster: ClusterHandle, lock: ClusterLock) -> None:
     """Roll back a run's changes to Kubernetes resources. The InnoDBCluster may already have been deleted."""
     runbook = lock_owner(lock.operation)
     # A corrupt journal entry has no cluster name.
-    moves_primary = bool(name) and (runbook is None or runbook.moves_primary)
+    moves_primary = bool(cluster.name) and (runbook is None or runbook.moves_primary)
     if moves_primary and _may_have_switched(runbook, lock):
-        wait_for_group_action(kube, name)
+        wait_for_group_action(cluster)
     with (
-        guarding_joins(kube, name) if runbook is None or runbook.joins_members else nullcontext(),
-        keeping_events(kube, name) if moves_primary else nullcontext(),
+        guarding_joins(cluster) if runbook is None or runbook.joins_members else nullcontext(),
+        keeping_events(cluster) if moves_primary else nullcontext(),
     ):
         if custom.MARK in lock.previous_state:
-            custom.roll_back(kube, name, lock)
+            custom.roll_back(cluster.kube, cluster.name, lock)
         elif runbook is None:
-            revert_fault(kube, name, lock)  # A program may have added its own fault to the registry.
+            revert_fault(cluster.kube, cluster.name, lock)  # A program may have added its own fault to the registry.
         elif runbook.rollback:
-            resolve_name(runbook.rollback)(kube, name, lock)
+            resolve_name(runbook.rollback)(cluster.kube, cluster.name, lock)
 
 
 def _may_have_switched(runbook: Declaration | None, lock: ClusterLock) -> bool:
@@ -134,7 +136,9 @@ def clear_ledger(kube: Kube, cluster: Cluster, runs: Collection[str], *, seconds
         remove_leftovers(primary)
         unmarked = ledger.runs(primary) if ledger.exists(primary) else []
         removable = [run for run in runs if run in unmarked]
-        return clear_unless_diverged(kube, cluster.name, root_credentials(kube, cluster), primary, removable)
+        return clear_unless_diverged(
+            ClusterHandle(kube, cluster.name, root_credentials(kube, cluster)), primary, removable
+        )
 
     cleared = on_primary(kube, cluster, clear, seconds) or []
     if cleared:
@@ -157,7 +161,7 @@ def on_primary[T](kube: Kube, cluster: Cluster, action: Callable[[Connection], T
         # Without server pods, there is no primary to wait for.
         if not kube.servers(name):
             raise StepError(f"cluster {name} has no server pods")
-        with primary_session(kube, name, root_credentials(kube, cluster)) as connection:
+        with primary_session(ClusterHandle(kube, name, root_credentials(kube, cluster))) as connection:
             return action(connection)
 
     try:

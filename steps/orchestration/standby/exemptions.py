@@ -29,7 +29,7 @@ class Exemptions:
     def __init__(self, primary: Primary) -> None:
         connection = self._connection = primary.connection
         self._administrator = primary.credentials.user
-        self._operator_accounts = names_in_secrets(primary.kube, primary.topology.cluster)
+        self._operator_accounts = names_in_secrets(primary.cluster)
         self._accounts = query(connection, _ACCOUNTS)
         self._exempt = with_grantees(connection, {name for (name,) in query(connection, UNBOUND_ACCOUNTS)})
         if any(role in self._exempt for (role,) in query(connection, _MANDATORY_ROLES)):

@@ -9,6 +9,7 @@ from steps.clients.kube.retry import retry_temporary
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.standby_role import Phase, Role, change_role, role_of
 from steps.cluster.operations.event_handover import set_status
 from steps.cluster.operations.repair.lockout import REFUSALS, try_write
@@ -29,31 +30,31 @@ def alter_events(primary: Primary, events: Collection[Event], clause: str) -> No
             set_status(primary.connection, event, clause)
 
 
-def open_cluster(kube: Kube, cluster: str) -> None:
+def open_cluster(cluster: ClusterHandle) -> None:
     """Lift the fence and enable the recorded events, if the cluster's phase is OPENING."""
 
     def attempt() -> None:
-        with control_primary(kube, cluster) as primary:
-            role = role_of(kube.cluster(cluster))
+        with control_primary(cluster) as primary:
+            role = role_of(cluster.read())
             if role.phase != Phase.OPENING:
                 return
             primary.lift_fence()
-            role = change_role(kube, cluster, role, replace(role, opened_at=role.opened_at or time.time()))
+            role = change_role(cluster, role, replace(role, opened_at=role.opened_at or time.time()))
             _enable_recorded(primary, role, read_events(primary.connection))
-            change_role(kube, cluster, role, replace(role, phase=Phase.PRIMARY))
+            change_role(cluster, role, replace(role, phase=Phase.PRIMARY))
 
     retry_temporary(attempt, FAILOVER_SECONDS)
 
 
-def resume_opened_events(kube: Kube, cluster: str) -> None:
+def resume_opened_events(cluster: ClusterHandle) -> None:
     """Enable the events of `open_cluster` again, if a failover has stopped them since.
 
     `keeping_events` cannot do this. It records an event only once it is enabled, and the primary can fail earlier.
     """
-    role = role_of(kube.cluster(cluster))
+    role = role_of(cluster.read())
 
     def attempt() -> None:
-        with open_primary(kube, cluster) as primary:
+        with open_primary(cluster) as primary:
             found = read_group_events(primary.topology, primary.credentials)
             unfinished = [each for each in found.unknown if not each.was_due]  # A one-time event may have run.
             _enable_recorded(primary, role, [*found.stopped, *unfinished])
@@ -62,12 +63,12 @@ def resume_opened_events(kube: Kube, cluster: str) -> None:
         retry_temporary(attempt, FAILOVER_SECONDS)
 
 
-def disable_unrecorded_events(kube: Kube, cluster: str) -> None:
+def disable_unrecorded_events(cluster: ClusterHandle) -> None:
     """After a planned switch, set the events that were off at the source to DISABLED, so that their status is known."""
-    role = role_of(kube.cluster(cluster))
+    role = role_of(cluster.read())
     if not role.fenced_at:
         return
-    with open_primary(kube, cluster) as primary:
+    with open_primary(cluster) as primary:
         unknown = read_group_events(primary.topology, primary.credentials).unknown
         of_source = [each for each in unknown if each.altered <= role.fenced_at]
         alter_events(primary, [each for each in of_source if [each.schema, each.name] not in role.events], "DISABLE")
@@ -80,27 +81,31 @@ def _enable_recorded(primary: Primary, role: Role, events: Collection[Event]) ->
         log("events-enabled", events=list(map(str, stopped)), primary=primary.member.pod)
 
 
-def prove_open(kube: Kube, cluster: str) -> None:
+def prove_open(cluster: ClusterHandle) -> None:
     """Write through the Router. Root could do that on a fenced cluster too, so an ordinary account is also tried."""
 
     def attempt() -> None:
-        with open_primary(kube, cluster) as primary:
+        with open_primary(cluster) as primary:
             member, root = primary.member, primary.credentials
-        router = router_login(kube, cluster, root)
+        router = router_login(cluster, root)
         if router and (error := try_write(member.address, router)) in REFUSALS:
             raise Temporary(f"{member.pod} rejects the writes of an ordinary account with error {error}.")
-        has_routers = kube.cluster(cluster).router_count > 0
-        host, port = (kube.service_address(cluster), ROUTER_RW_PORT) if has_routers else (member.address, SERVER_PORT)
+        has_routers = cluster.read().router_count > 0
+        host, port = (
+            (cluster.kube.service_address(cluster.name), ROUTER_RW_PORT)
+            if has_routers
+            else (member.address, SERVER_PORT)
+        )
         seconds = prove_write(host, port, {member.pod: member.address}, root)
         log("write-verified", address=f"{host}:{port}", members=1, seconds=round(seconds, 3))
 
     retry_temporary(attempt, FAILOVER_SECONDS)
 
 
-def reopen(kube: Kube, cluster: str, role: Role) -> None:
+def reopen(cluster: ClusterHandle, role: Role) -> None:
     """Undo a demotion. The caller must know that no record of it is valid."""
-    change_role(kube, cluster, role, Role(uid=role.uid, phase=Phase.OPENING, events=role.events))
-    open_cluster(kube, cluster)
+    change_role(cluster, role, Role(uid=role.uid, phase=Phase.OPENING, events=role.events))
+    open_cluster(cluster)
 
 
 def settle(kube: Kube, cluster: str, _lock: ClusterLock) -> str:
@@ -108,10 +113,11 @@ def settle(kube: Kube, cluster: str, _lock: ClusterLock) -> str:
     if (resource := kube.find_cluster(cluster)) is None:
         return ""
     role = role_of(resource)
+    handle = ClusterHandle(kube, cluster)
     if role.phase == Phase.DEMOTING:
-        reopen(kube, cluster, role)
+        reopen(handle, role)
     elif role.phase == Phase.OPENING:
-        open_cluster(kube, cluster)
+        open_cluster(handle)
     elif not role.is_primary:
         return f"{cluster} stays read-only, and is {role.describe()}."
     return f"{cluster} accepts writes."

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from steps.backups.binlogs.archive.layout import Extent, archives_of
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import TimedOut
 from steps.core.polling import poll
@@ -42,9 +42,9 @@ def wait_until_archived(read: Callable[[], Extent | None], gtids: GtidSet, secon
     raise TimedOut(f"The cluster's last transaction was not archived within {seconds:.0f} s. Check its archiver.")
 
 
-def run_schedule_now(kube: Kube, cluster: str) -> None:
+def run_schedule_now(cluster: ClusterHandle) -> None:
     """Let the schedule start a cluster's follower and archiver. An idle schedule would take minutes to notice."""
-    current = kube.find("workflows", os.environ.get("TIPHYS_WORKFLOW") or _SCHEDULE)
-    run = run_manifest(f"{_SCHEDULE}-{secrets.token_hex(4)}", _SCHEDULE, "schedule", {"cluster": cluster}, current)
+    current = cluster.kube.find("workflows", os.environ.get("TIPHYS_WORKFLOW") or _SCHEDULE)
+    run = run_manifest(f"{_SCHEDULE}-{secrets.token_hex(4)}", _SCHEDULE, "schedule", {"cluster": cluster.name}, current)
     del run["spec"]["arguments"]
-    create_run(kube, run)
+    create_run(cluster.kube, run)

@@ -19,6 +19,7 @@ from steps.clients.kube.workflows import suspended_nodes
 from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster.health.finding import CRITICAL
 from steps.cluster.model import client
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.auto_repair import AUTO_REPAIR, PURGE, REPAIR, RESIZE, RepairPolicy
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.state.facts.outage import OVERDUE_MINUTES
@@ -96,7 +97,7 @@ class AutoRepair:
         settling = SETTLE_SECONDS if self.results else 0
         repair_advised_at: float | None = None
         for elapsed in poll(options.wait_seconds + options.operator_seconds + settling, interval=CHECK_SECONDS):
-            checked = examine(self.kube, self.cluster.name, backups)
+            checked = examine(ClusterHandle(self.kube, self.cluster.name), backups)
             self.health = checked.health
             if not has_incident(checked):
                 return []
@@ -171,7 +172,7 @@ def auto_repair(options: AutoRepairOptions) -> AutoRepairOutputs:
 @step("start-auto-repair")
 def start_auto_repair(options: TargetOptions) -> None:
     """Start auto-repair for a cluster, unless it is running. The account of an incident report cannot create runs."""
-    start_unless_running(client.connect(options.namespace), options.cluster)
+    start_unless_running(ClusterHandle(client.connect(options.namespace), options.cluster))
 
 
 @dataclass

@@ -21,6 +21,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import StorageFull
 from steps.cluster.model import client
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.spec.source import SourceSpec
 from steps.cluster.operations.restarts.soundness import without
@@ -91,7 +92,8 @@ def backup(options: BackupOptions) -> BackupOutputs:
     keep_days = days_to_keep(kube, options)
     credentials = root_credentials(kube, resource)
     cluster_spec = SourceSpec.of(with_declared(kube, resource)).to_json()
-    topology = read_topology(kube, cluster, credentials=credentials)
+    handle = ClusterHandle(kube, cluster, credentials)
+    topology = read_topology(handle)
     refuse_unfinished_restore(topology, credentials, resource, options.server or "")
     started = time.time()
     snapshot = ClusterSnapshot(resource, kube.servers(cluster), [], topology)
@@ -116,7 +118,7 @@ def backup(options: BackupOptions) -> BackupOutputs:
             keep_new_backup(bucket, manifest.name, keep_days, options)
             return _outputs(manifest, seconds)
         selection = Selection(split_patterns(options.include), split_patterns(options.exclude), (credentials.user,))
-        selection = replace(selection, operator_accounts=names_in_secrets(kube, cluster))
+        selection = replace(selection, operator_accounts=names_in_secrets(handle))
         job = BackupJob(
             topology,
             credentials,
@@ -144,7 +146,7 @@ def backup(options: BackupOptions) -> BackupOutputs:
         log("backup-yielded", reason=str(error), next="wait until all members are ONLINE")
         for _ in poll(REJOIN_SECONDS, interval=10):
             with suppress(Temporary):
-                if read_topology(kube, cluster, credentials=credentials).is_whole:
+                if read_topology(handle).is_whole:
                     break
         raise
     except StorageFull as error:

@@ -18,6 +18,7 @@ from steps.cluster.health.declared import judge_missing
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import CREATED_BY_ANNOTATION, SCRATCH_LABEL
 from steps.cluster.model.policy.declared import Declarations, read_declarations
 from steps.cluster.model.policy.settings import SETTINGS
@@ -93,7 +94,9 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
         last_runs = last_backup_runs(kube)
 
     def check(cluster: Cluster) -> CheckedCluster:
-        checked = log_findings(allow_for_planned_restart(examine(shared, cluster.name, backups, last_runs)))
+        checked = log_findings(
+            allow_for_planned_restart(examine(ClusterHandle(shared, cluster.name), backups, last_runs))
+        )
         # These can start runs, so they must not use the shared lists, which are not current.
         notice_new_primary(kube, checked.inspection.facts.topology)
         start_after_check(kube, cluster, checked)
@@ -158,7 +161,7 @@ def _missing_clusters(kube: Kube, declarations: Declarations, existing: list[Clu
             findings[name] = finding
     # The clusters are listed again, because one may have been created since.
     for name in sorted(with_claims - {each.name for each in kube.clusters()}):
-        for finding in deleted_cluster(kube, name, CRITICAL if name in declared else WARNING):
+        for finding in deleted_cluster(ClusterHandle(kube, name), CRITICAL if name in declared else WARNING):
             findings[name] = finding
     return list(findings.items())
 

@@ -10,7 +10,7 @@ from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster.health.declared import suggest_protection
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
 from steps.cluster.model import client
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declared import read_declarations, with_declared
 from steps.core import polling
 from steps.core.declare import option, step, target_options
@@ -38,34 +38,37 @@ def check_cluster(namespace: str, cluster: str, fail_on: str, print_json: bool) 
     """
     started = polling.now()
     kube = client.connect(namespace)
-    if kube.find_cluster(cluster) is None and (findings := _check_absent(kube, cluster)):
+    handle = ClusterHandle(kube, cluster)
+    if kube.find_cluster(cluster) is None and (findings := _check_absent(handle)):
         return write_reports([], fail_on, print_json, [(cluster, each) for each in findings], started=started)
-    return write_reports([check_one(kube, cluster)], fail_on, print_json, started=started)
+    return write_reports([check_one(handle)], fail_on, print_json, started=started)
 
 
 @short_time_limits()
-def _check_absent(kube: Kube, cluster: str) -> list[Finding]:
-    remains = deleted_cluster(kube, cluster) or lost_cluster(cluster, kube.namespace)
-    findings = [*remains, *_check_only_mirrors(kube, cluster)]
+def _check_absent(cluster: ClusterHandle) -> list[Finding]:
+    remains = deleted_cluster(cluster) or lost_cluster(cluster.name, cluster.namespace)
+    findings = [*remains, *_check_only_mirrors(cluster)]
     for finding in findings:
-        log_finding(cluster, finding)
+        log_finding(cluster.name, finding)
     return findings
 
 
-def _check_only_mirrors(kube: Kube, cluster: str) -> list[Finding]:
+def _check_only_mirrors(cluster: ClusterHandle) -> list[Finding]:
     """Check the pulled mirrors of another site's cluster. A pushed one must not make a lost cluster look healthy."""
-    declarations = read_declarations(kube)
-    if cluster in declarations.missing([]):
+    declarations = read_declarations(cluster.kube)
+    if cluster.name in declarations.missing([]):
         return []
-    return check_mirrors(absent_cluster(declarations, kube.namespace, cluster), catalog_or_error(), only_pulled=True)
+    return check_mirrors(
+        absent_cluster(declarations, cluster.namespace, cluster.name), catalog_or_error(), only_pulled=True
+    )
 
 
 @short_time_limits()
-def check_one(kube: Kube, cluster: str) -> CheckedCluster:
-    resource = with_declared(kube, kube.cluster(cluster))
+def check_one(cluster: ClusterHandle) -> CheckedCluster:
+    resource = with_declared(cluster.kube, cluster.read())
     backups = read_backups([resource])
-    checked = examine(kube, cluster, backups)
-    checked = replace(checked, findings=[*checked.findings, *check_previous_keys(kube, backups)])
+    checked = examine(cluster, backups)
+    checked = replace(checked, findings=[*checked.findings, *check_previous_keys(cluster.kube, backups)])
     for suggestion in (*suggest_protection(resource), *checked.inspection.sizes):
         log("warning-given", message=f"{cluster}: {suggestion.seen}")
     return log_findings(checked)

@@ -22,6 +22,7 @@ from steps.clients.mysql.name_pattern import PATTERNS, NamePattern, quote_if_nee
 from steps.cluster.model import client
 from steps.cluster.model import options as shared
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.divergence import MemberComparison
 from steps.cluster.state.topology import DIFFERENT_ROWS, DifferentRows, Member, read_topology
 from steps.cluster.state.waiting import read_cluster
@@ -82,7 +83,8 @@ def compare_members(options: CompareMembersOptions) -> CompareMembersOutputs:
     if resource.server_count < 2:
         raise Refused.because([f"{cluster} has only one server; to check it against a backup, run verify-backup"])
     credentials = root_credentials(kube, resource)
-    topology = partial(read_topology, kube, cluster, credentials=credentials)
+    handle = ClusterHandle(kube, cluster, credentials)
+    topology = partial(read_topology, handle)
     selection = Selection(split_patterns(options.include), split_patterns(options.exclude))
     members, absent = online_members(topology())
     tables = _selected_tables(members, credentials, selection)
@@ -120,9 +122,7 @@ def compare_members(options: CompareMembersOptions) -> CompareMembersOutputs:
     if state.lines and must_seal():
         outputs = _with_sealed_differences(outputs, namespace)
     if state.verdict != EQUAL:
-        findings = diverged_findings(
-            kube, read_cluster(kube, cluster, credentials), credentials, {}, MemberComparison()
-        )
+        findings = diverged_findings(kube, read_cluster(handle), credentials, {}, MemberComparison())
         advice = [each for finding in findings for each in finding.advice]
         advice = advice or [check_cluster(cluster, "Find out why the comparison is incomplete.")]
         raise (FoundCritical if state.different else FoundWarning)(summary, outputs, advice)

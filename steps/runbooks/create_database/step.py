@@ -109,7 +109,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
             return Plan(refusals=reasons)
         if not self.snapshot.ready_routers:
             return self._refusal_without_router()
-        with primary_session(self.kube, self.cluster, self.credentials) as connection:
+        with primary_session(self.handle) as connection:
             found = self._read(connection, database)
         if reason := self._ownership_obstacle(found) or _grant_obstacle(found):
             return Plan(found=found, refusals=[reason])
@@ -234,7 +234,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
         return warnings
 
     def apply(self, found: _Found) -> None:
-        with primary_session(self.kube, self.cluster, self.credentials) as connection:
+        with primary_session(self.handle) as connection:
             # A statement that outlived its client behind a lock could run after the retry's, and RETAIN twice.
             query(connection, "SET SESSION lock_wait_timeout = 20")
             if not found.has_schema:

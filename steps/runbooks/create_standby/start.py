@@ -23,6 +23,7 @@ from steps.clients.mysql.gtid import GtidSet, with_uuids
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BINLOGS_LABEL, CREATED_BY_ANNOTATION
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import CREATE, DEMOTE, Phase, Role, role_of
@@ -87,7 +88,7 @@ def _with_stored_location(kube: Kube, options: StandbyOptions) -> StandbyOptions
 
 class _Search:
     def __init__(self, kube: Kube, options: StandbyOptions, bucket: Bucket) -> None:
-        self._kube = kube
+        self._cluster = ClusterHandle(kube, options.cluster)
         self._options = options
         self._bucket = bucket
         self._location = options.location(options.namespace)
@@ -98,13 +99,13 @@ class _Search:
         if not self._archives:
             cure = f'check from-cluster and from-namespace, or give that cluster the label {BINLOGS_LABEL}: "on"'
             raise Refused.because([f"{self._bucket.url()} has no binlog archive of {self._source}: {cure}"])
-        cluster = self._kube.find_cluster(self._options.cluster)
+        cluster = self._cluster.find()
         if cluster and role_of(cluster).phase == Phase.STANDBY:
             return Start(self._changed(role_of(cluster)))
         if self._options.skip_gtid:
             raise BadParameters("skip-gtid applies only to an existing standby. Omit it.")
         if cluster is None:
-            refuse_old_volumes(self._kube, self._options.cluster)
+            refuse_old_volumes(self._cluster)
             return self._from_backup(self._options.backup)
         if not self._is_unfinished(cluster):
             return Start(self._way_back(cluster))
@@ -120,20 +121,20 @@ class _Search:
         base = GtidSet.parse(role.base)
         if not (ignored := parse_gtids("skip-gtid", self._options.skip_gtid or "") - base):
             return role
-        with open_primary(self._kube, self._options.cluster) as primary:
+        with open_primary(self._cluster) as primary:
             left_out = ignored - executed(primary.connection)
         return replace(role, base=str(base | ignored), skipped=str(GtidSet.parse(role.skipped) | left_out))
 
     def _is_unfinished(self, cluster: Cluster) -> bool:
         """Return whether this runbook has created a cluster, which has had neither a role nor a Router since."""
         creator = cluster.annotations.get(CREATED_BY_ANNOTATION)
-        run = self._kube.find("workflows", creator) if creator else None
+        run = self._cluster.kube.find("workflows", creator) if creator else None
         return (
             template_of(run or {}) == CREATE and role_of(cluster) == Role(uid=cluster.uid) and not cluster.router_count
         )
 
     def _restored_backup(self) -> str:
-        with open_primary(self._kube, self._options.cluster) as primary:
+        with open_primary(self._cluster) as primary:
             if missing := read_copy(primary.connection, primary.credentials.user).missing:
                 names = join_names(sorted(name for _, name in missing))
                 raise Refused.because([f"the restore has left out {names}: remove the cause, and choose a new name"])
@@ -181,7 +182,10 @@ class _Search:
     def _way_back(self, cluster: Cluster) -> Role:
         promotion = self._promotion(cluster)
         base = GtidSet.parse(promotion.gtids)
-        with open_primary(self._kube, cluster.name) as primary, closing(LocalWrites(primary, base)) as local:
+        with (
+            open_primary(self._cluster) as primary,
+            closing(LocalWrites(primary, base)) as local,
+        ):
             inherited = with_uuids(base, [primary.group])
             if not inherited or inherited - executed(primary.connection) or promotion.has_diverged:
                 raise self._diverged(f"{self._source} was promoted with transactions that {cluster.name} lacks")

@@ -15,6 +15,7 @@ from steps.cluster.health.finding import CRITICAL, OK, Finding, advice_of, healt
 from steps.cluster.health.standby import judge_role
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BACKUPS_LABEL
 from steps.cluster.model.options import dry_run as dry_run_option
 from steps.cluster.model.policy.approval import AWAITS_APPROVAL, Approval
@@ -28,10 +29,11 @@ from steps.cluster.model.spec.source import SourceSpec
 from steps.cluster.model.standby_role import CREATE, FOLLOW, Role, change_role, role_of
 from steps.cluster.operations.standby_fence import control_primary, open_primary
 from steps.cluster.state.follower import FollowerStatus, status_of
-from steps.core.advice import Risk, note_risk, offer
+from steps.core.advice import Risk, offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import FoundCritical, Refused, Temporary, TimedOut
 from steps.core.log import log
+from steps.core.outputs import OutputsWithRisk
 from steps.core.polling import poll
 from steps.core.text import DRY_RUN, format_duration, join_names, numbered, sentence
 from steps.orchestration.standby.exemptions import Exemptions
@@ -56,7 +58,7 @@ class PlanOptions(StandbyOptions):
 
 
 @dataclass(frozen=True)
-class PlanOutputs:
+class PlanOutputs(OutputsWithRisk):
     go: bool = parameter("Whether the run continues.")
     restores: bool = parameter("Whether it must restore a backup first.")
     chosen: str = parameter("The name of that backup.")
@@ -75,7 +77,6 @@ def plan_standby(options: PlanOptions) -> PlanOutputs:
     """Choose the backup and the binlog history, or check that an existing cluster can follow. Nothing is changed."""
     kube = client.connect(options.namespace)
     start = find_start(kube, options)
-    note_risk(Risk.DATA_LOSS if options.skip_gtid else Risk.NONE)
     approval = Approval.of_change(options)
     heading = ""
     if options.dry_run:
@@ -96,14 +97,15 @@ def plan_standby(options: PlanOptions) -> PlanOutputs:
     summary = "\n".join([f"{heading} On cluster {options.cluster} this would:".lstrip(), *numbered(actions)])
     data = "restore a backup" if start.backup else "keep the data that it has"
     summary = approval.bind(summary, [data, f"follow the history {start.role.history}"])
-    return PlanOutputs(not heading, bool(start.backup) and not heading, start.backup, summary)
+    risk = Risk.DATA_LOSS if options.skip_gtid else Risk.NONE
+    return PlanOutputs(not heading, bool(start.backup) and not heading, start.backup, summary, risk=risk)
 
 
 def _new_cluster(kube: Kube, options: PlanOptions, backup: str) -> Cluster:
     request = spec_options.request_of(options)
     if source := _source_spec(kube, options, backup):
         request = replace(sized_like(source, request), routers=options.routers)
-    return preview_cluster(kube, options.cluster, request, source)
+    return preview_cluster(ClusterHandle(kube, options.cluster), request, source)
 
 
 def _source_spec(kube: Kube, options: StandbyOptions, backup: str) -> SourceSpec | None:
@@ -119,10 +121,11 @@ def create_standby(options: StandbyOptions) -> StandbyOutputs:
     kube = client.connect(options.namespace)
     earlier = status_of(kube.cluster(options.cluster))
     role = retry_temporary(lambda: _store_role(kube, options), FAILOVER_SECONDS)
-    run_schedule_now(kube, options.cluster)
+    handle = ClusterHandle(kube, options.cluster)
+    run_schedule_now(handle)
     _wait_for_follower(kube, options, earlier)
-    findings = _settled_findings(kube, options.cluster)
-    unbound = retry_temporary(lambda: _unbound_accounts(kube, options.cluster), FAILOVER_SECONDS)
+    findings = _settled_findings(handle)
+    unbound = retry_temporary(lambda: _unbound_accounts(handle), FAILOVER_SECONDS)
     fence = f"{options.cluster} is read-only, except for {unbound}. Its events do not run."
     sentences = [fence, *(sentence(each.seen) for each in findings)]
     outputs = StandbyOutputs(role.shown_id, unbound, " ".join(sentences))
@@ -138,20 +141,19 @@ def _store_role(kube: Kube, options: StandbyOptions) -> Role:
     if start.backup:
         raise Refused.because([f"the restore of {start.backup} has not finished: submit {CREATE} again"])
     new = replace(start.role, uid=old.uid)
+    handle = ClusterHandle(kube, options.cluster)
     if old.must_be_fenced:
-        return change_role(kube, options.cluster, old, new)
+        return change_role(handle, old, new)
     if source := _source_spec(kube, options, start.restored):
         _copy_backup_settings(kube, options.cluster, source)
-    with control_primary(kube, options.cluster) as primary:
+    with control_primary(handle) as primary:
         if not primary.topology.is_whole:
             raise Temporary(f"A member that is not ONLINE would miss the fence: {primary.topology.summary()}")
         primary.fence()
         base = GtidSet.parse(new.base) | primary.confirmed_gtids()
         query(primary.connection, "FLUSH BINARY LOGS")  # Later readers need not search the rows of the restore.
     # The Routers are added only now, so that no application could write during the restore.
-    return change_role(
-        kube, options.cluster, old, replace(new, base=str(base)), spec={"router": {"instances": options.routers}}
-    )
+    return change_role(handle, old, replace(new, base=str(base)), spec={"router": {"instances": options.routers}})
 
 
 def _copy_backup_settings(kube: Kube, name: str, source: SourceSpec) -> None:
@@ -163,10 +165,10 @@ def _copy_backup_settings(kube: Kube, name: str, source: SourceSpec) -> None:
     kube.patch_cluster(name, {"metadata": {"labels": {BACKUPS_LABEL: "on"}, "annotations": annotations}})
 
 
-def _settled_findings(kube: Kube, cluster: str) -> list[Finding]:
+def _settled_findings(cluster: ClusterHandle) -> list[Finding]:
     """The follower's first report is from before it has applied anything, so wait for another if that has a backlog."""
     for _ in poll(BACKLOG_SECONDS, interval=0.5):
-        findings = judge_role(kube.cluster(cluster), time.time())
+        findings = judge_role(cluster.read(), time.time())
         if not any(each.waits for each in findings):
             break
     return findings
@@ -185,6 +187,6 @@ def _wait_for_follower(kube: Kube, options: StandbyOptions, earlier: FollowerSta
     raise TimedOut(f"{options.cluster} is a standby, but after {options.timeout_seconds} s: {missing}.")
 
 
-def _unbound_accounts(kube: Kube, cluster: str) -> str:
-    with open_primary(kube, cluster) as primary:
+def _unbound_accounts(cluster: ClusterHandle) -> str:
+    with open_primary(cluster) as primary:
         return join_names([primary.credentials.user, *Exemptions(primary).accounts()])

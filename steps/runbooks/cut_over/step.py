@@ -21,6 +21,7 @@ from steps.cluster.model.move_record import Move, Phase, last_move, update
 from steps.cluster.model.policy.approval import ApprovalOutputs
 from steps.cluster.state.move_channel import read_status
 from steps.cluster.state.replication_wait import wait_until_applied
+from steps.cluster.state.topology import read_topology
 from steps.core.advice import Risk, check_cluster, offer
 from steps.core.blocker import Blocker, Refusal, cures
 from steps.core.declare import option_field, parameter, step
@@ -156,7 +157,7 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
 
     @cached_property
     def primary(self) -> Target:
-        return find_primary(self.kube, self.cluster)
+        return find_primary(self.handle)
 
     @cached_property
     def source(self) -> SourceServer:
@@ -367,16 +368,16 @@ class CutOver(Change[CutOverOptions, CutOverOutputs, _Found]):
         raise StepError(f"The source was not made read-only within wait-seconds. {found.instruction}")
 
     def verify(self, found: _Found) -> None:
-        move = last_move(self.kube.cluster(self.cluster)) or found.move
+        move = last_move(self.handle.read()) or found.move
         with self.primary.session() as target:
             if with_lock(target, move.unlock, locked=True) or read_status(target).receiver:
                 raise StepError(f"{self.cluster} still has a locked account or the channel.")
             gtids = str(executed(target))
-        topology = self.group.topology()
+        topology = read_topology(self.handle)
         wait_until_applied(topology, self.credentials, gtids)
 
     def outputs(self, summary: str, found: _Found | None) -> CutOverOutputs:
-        move = last_move(self.kube.cluster(self.cluster))
+        move = last_move(self.handle.read())
         if not (move and move.has_cut_over):
             return CutOverOutputs(None if self.failure else 0, "", summary, None)
         details = []
@@ -408,7 +409,7 @@ def _raise_counters(target: Connection, source: Inventory, copy: Inventory) -> N
 def _settled(options: CutOverOptions) -> CutOver:
     """Return the change, after ending the interrupted attempt that may be keeping the applications from writing."""
     change = CutOver(options)
-    if not change.dry_run and not lock_refusals(change.kube.cluster(change.cluster), change.workflow):
+    if not change.dry_run and not lock_refusals(change.handle.read(), change.workflow):
         settle(change.kube, change.cluster)
     return change
 

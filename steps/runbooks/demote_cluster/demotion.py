@@ -57,7 +57,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
         return replace(rules, workflow=self.workflow)
 
     def _role(self) -> Role:
-        return role_of(self.kube.cluster(self.cluster))
+        return role_of(self.handle.read())
 
     def plan(self) -> Plan[Role]:
         if not (successor := (self.options.to or "").removesuffix(SKIPPED_SUFFIX)):
@@ -76,7 +76,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
             return Plan(refusals=[f"{self.cluster} is {role.describe()}"])
         if reason := self._group_refusal():
             return Plan(refusals=[reason])
-        with open_primary(self.kube, self.cluster) as primary:
+        with open_primary(self.handle) as primary:
             refusals = list(unbound_writers(primary, self.switch_rules().accepted))
             archive = running_archive(self._own, self.resource, primary.group)
         if archive is None:
@@ -130,7 +130,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
         with short_time_limits():
             if (role := self._role()).is_primary:
                 require_writable(self._own)
-                change_role(self.kube, self.cluster, role, found)
+                change_role(self.handle, role, found)
             retry_temporary(self._fence, FAILOVER_SECONDS)
             role = self._role()
             if role.phase != Phase.DEMOTED:
@@ -141,7 +141,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
     def _fence(self) -> None:
         """Stop the writes, wait for the archive, and pass the point of no return."""
         rules = self.switch_rules()
-        with control_primary(self.kube, self.cluster) as primary:
+        with control_primary(self.handle) as primary:
             if (role := self._role()).phase != Phase.DEMOTING:
                 return
             stopped_at = time.time()
@@ -150,7 +150,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
                 role = self._stop_events(primary, role)
                 primary.prepare_fence()
                 stopped_at = fence_at_quiet_moment(primary, rules, self.history_store)
-            role = change_role(self.kube, self.cluster, role, replace(role, fenced_at=role.fenced_at or stopped_at))
+            role = change_role(self.handle, role, replace(role, fenced_at=role.fenced_at or stopped_at))
             role = self._stop_events(primary, role)  # The application may have created one meanwhile.
             if writers := list(unbound_writers(primary, rules.accepted)):
                 raise StepError(f"The writes have not stopped: {'; '.join(writers)}.")
@@ -163,13 +163,13 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
                 time=role.fenced_at,
                 events=role.events,
             )
-            change_role(self.kube, self.cluster, role, replace(role, phase=Phase.DEMOTED, demotion=asdict(record)))
+            change_role(self.handle, role, replace(role, phase=Phase.DEMOTED, demotion=asdict(record)))
 
     def _stop_events(self, primary: Primary, role: Role) -> Role:
         events = read_group_events(primary.topology, primary.credentials, recorded_events(self.resource))
         enabled = [*events.running, *events.stopped]
         if new := [[each.schema, each.name] for each in enabled if [each.schema, each.name] not in role.events]:
-            role = change_role(self.kube, self.cluster, role, replace(role, events=[*role.events, *new]))
+            role = change_role(self.handle, role, replace(role, events=[*role.events, *new]))
         alter_events(primary, enabled, "DISABLE")
         wait_for_events(primary, self.options.transaction_seconds)
         return role
@@ -189,7 +189,7 @@ class Demotion(Change[DemoteOptions, DemoteOutputs, Role]):
             raise StepError("An unfinished run with reopen=true has revoked the record. Repeat that run.")
 
     def conclude(self, found: Role) -> None:
-        run_schedule_now(self.kube, self.cluster)
+        run_schedule_now(self.handle)
         with suppress(StepError):
             if successor := promoted_cluster(self._own, found.standby_id):
                 action = f"Let {self.cluster} follow it with create-standby; see docs/standby.md#the-way-back."

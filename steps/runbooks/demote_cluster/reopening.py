@@ -51,15 +51,15 @@ class Reopening(Change[DemoteOptions, DemoteOutputs, Role]):
             if reason := _known_promotion(found):
                 raise StepError(f"The record is revoked, but {reason}.")
         if found.phase in (Phase.DEMOTED, Phase.DEMOTING):
-            reopen(self.kube, self.cluster, found)
+            reopen(self.handle, found)
         else:
-            open_cluster(self.kube, self.cluster)
+            open_cluster(self.handle)
 
     def verify(self, found: Role) -> None:
-        prove_open(self.kube, self.cluster)
+        prove_open(self.handle)
 
     def conclude(self, found: Role) -> None:
-        resume_opened_events(self.kube, self.cluster)
+        resume_opened_events(self.handle)
 
     def outputs(self, summary: str, found: Role | None) -> DemoteOutputs:
         return DemoteOutputs(summary or (f"{self.cluster} accepts writes again." if self.verified else ""))

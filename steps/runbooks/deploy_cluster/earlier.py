@@ -13,7 +13,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.time_limits import short_time_limits
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BINLOGS_LABEL, CREATED_BY_ANNOTATION
 from steps.cluster.model.policy.declaration import DRILLS, ENVIRONMENT, JOIN_GUARD
 from steps.cluster.model.policy.declared import with_declared
@@ -80,7 +80,7 @@ class _Record:
     is_authenticated: bool = False
 
 
-def find_earlier(kube: Kube, cluster: str, existing: Cluster | None, request: ClusterRequest) -> Earlier | None:
+def find_earlier(cluster: ClusterHandle, existing: Cluster | None, request: ClusterRequest) -> Earlier | None:
     """Return what the deployment takes over, or None if it does not bring back a deleted cluster.
 
     Raises:
@@ -88,14 +88,14 @@ def find_earlier(kube: Kube, cluster: str, existing: Cluster | None, request: Cl
     """
     if existing and existing.is_initialized and not _is_retry(existing):
         return None
-    claims = earlier_claims(kube, cluster, existing)
+    claims = earlier_claims(cluster, existing)
     if not claims:
         return None
     try:
-        record = _read_record(kube.namespace, cluster, claims)
+        record = _read_record(cluster.namespace, cluster.name, claims)
     except StepError as error:  # The volumes have the data, so the cluster must be able to start without its bucket.
         record = _Record(note=f"The backups of {cluster} cannot be read: {str(error).rstrip('.')}")
-    current = with_declared(kube, existing or Cluster(metadata={"name": cluster}))
+    current = with_declared(cluster.kube, existing or Cluster(metadata={"name": cluster.name}))
     defaults = {} if existing or record.source else {ENVIRONMENT: "production", DRILLS: "forbidden"}
     labels = _without({**defaults, **record.labels}, {**current.labels, **request.labels})
     request = sized_like(SourceSpec.of(existing), request) if existing else _sized(request, record.source, claims)
@@ -104,7 +104,7 @@ def find_earlier(kube: Kube, cluster: str, existing: Cluster | None, request: Cl
     earlier = Earlier(request=request, labels=labels, annotations=annotations, warnings=[record.note])
     if existing:
         return _for_existing_resource(existing, earlier, record, servers_for(claims))
-    return _for_new_resource(kube, cluster, earlier, record)
+    return _for_new_resource(cluster, earlier, record)
 
 
 def _is_retry(existing: Cluster) -> bool:
@@ -171,37 +171,37 @@ def _for_existing_resource(existing: Cluster, earlier: Earlier, record: _Record,
     return earlier
 
 
-def _for_new_resource(kube: Kube, cluster: str, earlier: Earlier, record: _Record) -> Earlier:
+def _for_new_resource(cluster: ClusterHandle, earlier: Earlier, record: _Record) -> Earlier:
     """Add the version, the spec and the root Secret, which only a new InnoDBCluster can take over."""
     version = innodbcluster.release_of(earlier.request.version or record.version, record.version)
     if not version:
         reason = f"{record.note}. Set version to the MySQL version that last ran on its volumes"
-        raise Refused.because([reason], advice=[ask_for_version(cluster, kube.namespace)])
+        raise Refused.because([reason], advice=[ask_for_version(cluster.name, cluster.namespace)])
     warnings = list(earlier.warnings)
     if record.source:
-        spec, omitted = spec_for(record.source, cluster)
-        _check_spec(kube, cluster, spec, is_authenticated=record.is_authenticated)
+        spec, omitted = spec_for(record.source, cluster.name)
+        _check_spec(cluster, spec, is_authenticated=record.is_authenticated)
         if omitted:
             warnings.append(f"The backup does not record these parts of {cluster}: {', '.join(omitted)}")
     else:
         warnings.append(f"{cluster} gets the default spec. By default, it is a production cluster without drills")
-    secret = _root_secret(kube, cluster, record.source)
+    secret = _root_secret(cluster, record.source)
     if not secret:
         warnings.append(f"The root Secret of {cluster} was not found, so root gets a new password")
     request = replace(earlier.request, version=version)
     return replace(earlier, request=request, source=record.source, secret=secret, warnings=warnings)
 
 
-def _check_spec(kube: Kube, cluster: str, spec: dict[str, Any], *, is_authenticated: bool) -> None:
+def _check_spec(cluster: ClusterHandle, spec: dict[str, Any], *, is_authenticated: bool) -> None:
     access = [] if is_authenticated else excessive_access(spec)
     reasons = [f"the recorded spec has {each}, which is accepted only from an encrypted backup" for each in access]
-    reasons += [f"the recorded spec needs {each}, which does not exist" for each in missing_objects(kube, spec)]
+    reasons += [f"the recorded spec needs {each}, which does not exist" for each in missing_objects(cluster.kube, spec)]
     if reasons:
         action = f"Apply the manifests of {cluster} with its last version, and then run check-cluster."
         raise Refused.because(reasons, advice=[manual(action, f"{cluster} cannot be created from its backup.")])
 
 
-def _root_secret(kube: Kube, cluster: str, source: SourceSpec | None) -> str:
+def _root_secret(cluster: ClusterHandle, source: SourceSpec | None) -> str:
     """Return the first Secret that exists: the recorded one, ours, or that of Oracle's Helm chart."""
-    names = (source.secret if source else "", innodbcluster.secret_name(cluster), f"{cluster}-cluster-secret")
-    return next((name for name in names if exists(kube, "Secret", name)), "")
+    names = (source.secret if source else "", innodbcluster.secret_name(cluster.name), f"{cluster}-cluster-secret")
+    return next((name for name in names if exists(cluster.kube, "Secret", name)), "")

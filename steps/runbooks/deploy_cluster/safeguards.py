@@ -7,6 +7,7 @@ from steps.backups.catalog.listing import read_catalog
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.cluster.model.origin import trigger_of
 from steps.cluster.model.policy.declaration import DRILLS, ENVIRONMENT, PROTECTED
@@ -24,14 +25,14 @@ from steps.orchestration.standby.own_archive import run_schedule_now
 _PRODUCTION_LABELS = dict.fromkeys((PROTECTED, BACKUPS_LABEL, BINLOGS_LABEL, INCIDENTS_LABEL), "on")
 
 
-def new_labels(kube: Kube, cluster: str, request: ClusterRequest) -> dict[str, str]:
+def new_labels(cluster: ClusterHandle, request: ClusterRequest) -> dict[str, str]:
     """Return the labels of a cluster without earlier data. The request and the declaration override the defaults.
 
     Raises:
         Refused: A production cluster would have no backups, and no parameter turns them off.
     """
     requested = request.creation_labels
-    decided = with_declared(kube, Cluster(metadata={"name": cluster, "labels": requested})).labels
+    decided = with_declared(cluster.kube, Cluster(metadata={"name": cluster.name, "labels": requested})).labels
     has_bucket = bool(os.environ.get("S3_BUCKET"))
     defaults = dict(DEFAULT_LABELS)
     if has_bucket:
@@ -45,10 +46,10 @@ def new_labels(kube: Kube, cluster: str, request: ClusterRequest) -> dict[str, s
     return undecided | requested
 
 
-def refuse_drills_from_event(kube: Kube, cluster: str) -> None:
+def refuse_drills_from_event(cluster: ClusterHandle) -> None:
     """Raise Refused if an event has started this run, which is about to allow drills on existing data."""
     run = os.environ.get("TIPHYS_WORKFLOW")
-    trigger = trigger_of(kube.get("workflows", run)) if run else ""
+    trigger = trigger_of(cluster.kube.get("workflows", run)) if run else ""
     if trigger not in ("", CALL):
         reason = f"{cluster} or its volumes exist, and the trigger {trigger} may allow drills only on a new cluster"
         raise Refused.because([f"{reason}: omit drills, and label the cluster {DRILLS}=allowed"])
@@ -64,7 +65,7 @@ def start_protection(kube: Kube, cluster: Cluster) -> None:
             earlier = read_catalog(bucket, leftovers=False).of(cluster.name, cluster.namespace)
         if earlier:
             return  # The user may be about to restore `latest`, which must not be a backup of the empty cluster.
-        run_schedule_now(kube, cluster.name)
+        run_schedule_now(ClusterHandle(kube, cluster.name))
         suffix = f"first-{cluster['metadata']['uid'][:5]}"
         create_run(kube, new_workflow(kube.get("workflowtemplates", BACKUP), cluster, suffix))
     except StepError as error:

@@ -13,6 +13,7 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials
 from steps.cluster.model import options as shared
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import CREATED_BY_ANNOTATION
 from steps.cluster.model.operator.data_volumes import class_in_spec
 from steps.cluster.model.operator.resources import spec_resources
@@ -207,13 +208,13 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
     def plan(self) -> Plan[_Found]:
         kube, cluster = self.kube, self.cluster
         started = now()
-        existing = kube.find_cluster(cluster)
+        existing = self.handle.find()
         request = self.options.request(existing)
-        earlier = None if self._is_part_of_restore else find_earlier(kube, cluster, existing, request)
-        request = _guarded_if_new(kube, cluster, existing, earlier.request if earlier else request)
+        earlier = None if self._is_part_of_restore else find_earlier(self.handle, existing, request)
+        request = _guarded_if_new(self.handle, existing, earlier.request if earlier else request)
         servers = request.servers
-        leftover = leftover_claims(kube, cluster, servers)
-        unused = unused_claims(kube, cluster, servers)
+        leftover = leftover_claims(self.handle, servers)
+        unused = unused_claims(self.handle, servers)
         warnings = [even_count_warning(servers)]
         if earlier:
             warnings += earlier.warnings
@@ -233,7 +234,7 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             if request.profile and not _is_created_by_this_run(existing):
                 warnings.append(f"{cluster} exists, and a profile applies only to a new cluster")
         else:
-            planned = _valid_new_cluster(kube, cluster, request, earlier)
+            planned = _valid_new_cluster(self.handle, request, earlier)
             if not self._is_part_of_restore:  # A restore has given these warnings.
                 warnings += creation_warnings(kube, planned)
             actions = [f"create {cluster} with servers={servers} and routers={request.routers}"]
@@ -259,7 +260,7 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
     def apply(self, found: _Found) -> None:
         kube, cluster = self.kube, self.cluster
         servers, routers = found.request.servers, found.request.routers
-        change = create_or_update(kube, cluster, found.request, found.earlier)
+        change = create_or_update(self.handle, found.request, found.earlier)
         git_change = gitops.announce(found.existing, found.patch.get("spec", {})) if found.existing else ""
         self.result = replace(self.result, change=change, git_change=git_change)
         # `resource` is first read here, because a new cluster did not exist before.
@@ -274,11 +275,9 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
 
         goal = f"{cluster}: {servers} members ONLINE, {routers} Routers ready"
         try:
-            with advising_completion(kube, cluster, self.credentials, None), explaining_startup(kube, cluster):
+            with advising_completion(self.handle, None), explaining_startup(kube, cluster):
                 self.ready = wait_until(
-                    kube,
-                    cluster,
-                    self.credentials,
+                    self.handle,
                     unmet,
                     what=goal,
                     deadline=found.deadline,
@@ -290,7 +289,7 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         if self.ready.pending.reasons():  # A member is ONLINE before the operator has added it to the metadata.
             seconds = min(OPERATOR_SECONDS, self._deadline(found) - now())
             is_new = found.existing is None or not found.existing.is_initialized
-            read_settled_cluster(kube, cluster, self.credentials, seconds=seconds, is_new=is_new)
+            read_settled_cluster(self.handle, seconds=seconds, is_new=is_new)
         for pod in unconfigured_servers(self.ready.cluster):
             configure_server(kube, self.ready.topology, pod, self.credentials)
 
@@ -300,7 +299,7 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
 
     def verify(self, found: _Found) -> None:
         assert self.ready is not None
-        host, port = write_address(self.kube, self.cluster, self.ready)
+        host, port = write_address(self.handle, self.ready)
         self.address = f"{host}:{port}"
         members = {member.pod: member.address for member in self.ready.topology.members}
         if not cluster_set_of(self.ready.topology, self.credentials).is_replica:
@@ -311,7 +310,7 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         assert self.ready is not None and self.old is not None
         primary = self.ready.topology.primary
         if self.old.pods and primary:
-            revoke_foreign_access(self.kube, self.cluster, primary.address, self.credentials)
+            revoke_foreign_access(self.handle, primary.address, self.credentials)
         if self.result.change == "created" and not (found.earlier or self._is_part_of_restore):
             start_protection(self.kube, with_declared(self.kube, self.resource))
         size = f"{counted(found.request.servers, 'server')} and {counted(found.request.routers, 'Router')}"
@@ -354,7 +353,7 @@ def deploy_cluster(options: DeployOptions) -> DeployClusterOutputs:
     return Deployment(options).run()
 
 
-def create_or_update(kube: Kube, cluster: str, request: ClusterRequest, earlier: Earlier | None = None) -> str:
+def create_or_update(cluster: ClusterHandle, request: ClusterRequest, earlier: Earlier | None = None) -> str:
     """Create or update the InnoDBCluster. Return "created", "changed" or "unchanged".
 
     Raises:
@@ -363,28 +362,28 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest, earlier:
         Refused: The request would remove a server or a Router, or needs a different runbook.
         Temporary: The cluster is being deleted.
     """
-    existing = kube.find_cluster(cluster)
+    existing = cluster.find()
     if existing is None:
         # Validate before creating anything, so that a refused request does not leave a Secret behind.
-        resource = _valid_new_cluster(kube, cluster, request, earlier)
+        resource = _valid_new_cluster(cluster, request, earlier)
         try:
-            create_cluster(kube, resource)
+            create_cluster(cluster.kube, resource)
         except Conflict:
-            return create_or_update(kube, cluster, request, earlier)  # Another client has just created the cluster.
-        log("cluster-created", cluster=cluster, servers=request.servers, routers=request.routers)
+            return create_or_update(cluster, request, earlier)  # Another client has just created the cluster.
+        log("cluster-created", cluster=cluster.name, servers=request.servers, routers=request.routers)
         return "created"
-    difference = _allowed_difference(kube, existing, request, earlier)
+    difference = _allowed_difference(cluster.kube, existing, request, earlier)
     for note in difference.notes:
-        log("difference-ignored", cluster=cluster, what=note)
+        log("difference-ignored", cluster=cluster.name, what=note)
     is_new = _is_created_by_this_run(existing)
     if not difference.patch:
-        log("cluster-unchanged", cluster=cluster)
+        log("cluster-unchanged", cluster=cluster.name)
         return "created" if is_new else "unchanged"
     patch = difference.patch
     if existing.is_initialized and request.servers > existing.server_count:
         patch = merge_specs(patch, growth_patch(existing, request.servers))
-    kube.patch_cluster(cluster, patch, resource_version=existing.resource_version)
-    log("cluster-changed", cluster=cluster, patch=difference.patch)
+    cluster.patch(patch, resource_version=existing.resource_version)
+    log("cluster-changed", cluster=cluster.name, patch=difference.patch)
     return "created" if is_new else "changed"
 
 
@@ -393,24 +392,24 @@ def _is_created_by_this_run(existing: Cluster) -> bool:
     return bool(creator) and creator == os.environ.get("TIPHYS_WORKFLOW")
 
 
-def _guarded_if_new(kube: Kube, cluster: str, existing: Cluster | None, request: ClusterRequest) -> ClusterRequest:
+def _guarded_if_new(cluster: ClusterHandle, existing: Cluster | None, request: ClusterRequest) -> ClusterRequest:
     """Turn the join guard on for a new cluster, unless the request or the cluster's declaration decides it."""
     is_new = existing is None or _is_created_by_this_run(existing)
     if not is_new or request.join_guard != KEEP:
         return request
-    is_decided = JOIN_GUARD in with_declared(kube, existing or Cluster(metadata={"name": cluster})).labels
+    is_decided = JOIN_GUARD in with_declared(cluster.kube, existing or Cluster(metadata={"name": cluster.name})).labels
     return request if is_decided else replace(request, join_guard="on")
 
 
-def _valid_new_cluster(kube: Kube, cluster: str, request: ClusterRequest, earlier: Earlier | None) -> Cluster:
+def _valid_new_cluster(cluster: ClusterHandle, request: ClusterRequest, earlier: Earlier | None) -> Cluster:
     source, first_id = (earlier.source, earlier.base_server_id) if earlier else (None, None)
-    resource = plan_cluster(kube, cluster, request, source, first_id=first_id)
+    resource = plan_cluster(cluster, request, source, first_id=first_id)
     if earlier:
         if request.drills == "allowed":
-            refuse_drills_from_event(kube, cluster)
+            refuse_drills_from_event(cluster)
         earlier.complete_resource(resource, request)
     elif stored_request.VARIABLE not in os.environ:  # A restored copy gets no schedules.
-        resource["metadata"]["labels"] = new_labels(kube, cluster, request)
+        resource["metadata"]["labels"] = new_labels(cluster, request)
     stored_request.mark_new_cluster(resource)
     return resource
 
@@ -453,7 +452,7 @@ def _allowed_difference(kube: Kube, existing: Cluster, request: ClusterRequest, 
     if refusals := [*difference.refusals, *_size_refusals(existing, request)]:
         raise Refused(". ".join(refusals) + ". Nothing was changed.")
     if request.drills == "allowed" and drills_of(existing) != "allowed":
-        refuse_drills_from_event(kube, existing.name)
+        refuse_drills_from_event(ClusterHandle(kube, existing.name))
     if earlier:
         earlier.add_settings(difference.patch)
     return difference
@@ -472,10 +471,10 @@ def _describe_patch(patch: dict[str, Any]) -> list[str]:
     return actions
 
 
-def write_address(kube: Kube, cluster: str, snapshot: ClusterSnapshot) -> tuple[str, int]:
+def write_address(cluster: ClusterHandle, snapshot: ClusterSnapshot) -> tuple[str, int]:
     """Return the host and port for writes: the Router Service, or the primary if there are no Routers."""
     if snapshot.routers:
-        return kube.service_address(cluster), ROUTER_RW_PORT
+        return cluster.kube.service_address(cluster.name), ROUTER_RW_PORT
     assert snapshot.topology.primary is not None
     return snapshot.topology.primary.address, SERVER_PORT
 

@@ -114,8 +114,7 @@ class EndSessions(Change[SessionOptions, EndSessionsOutputs, _Found]):
         self.ended: dict[Named, Session] = {}
         self.closed = 0
 
-    @cached_property
-    def credentials(self) -> Credentials:
+    def find_credentials(self) -> Credentials:
         return find_login(self.kube, self.resource).credentials
 
     @cached_property

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
 from steps.cluster.model import client
 from steps.cluster.model import options as shared
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import Approval, ApprovalOutputs
 from steps.cluster.model.policy.declared import with_declared
@@ -61,7 +62,9 @@ def drill_measure(options: FailoverMeasureOptions) -> MeasureOutputs:
     stop_reason = stop_on_sigterm()
     kube = client.connect(options.namespace)
     with reporting_refusal(kube, options.workflow):
-        facts, context = read_facts(kube, options.cluster, options.workflow, allow_outage=options.allow_outage)
+        facts, context = read_facts(
+            ClusterHandle(kube, options.cluster), options.workflow, allow_outage=options.allow_outage
+        )
         fault = get_fault(options.fault, survivor=options.survivor)
         return save_outputs(run_drill(options, facts, context, fault, stop_reason))
 
@@ -76,7 +79,9 @@ class DrillPreflightOutputs(ApprovalOutputs):
 def drill_preflight(options: FailoverPreflightOptions) -> DrillPreflightOutputs:
     """Check that a drill is allowed and safe, and show its plan. A dry run ends after this step."""
     kube = client.connect(options.namespace)
-    facts, context = read_facts(kube, options.cluster, options.workflow, allow_outage=options.allow_outage)
+    facts, context = read_facts(
+        ClusterHandle(kube, options.cluster), options.workflow, allow_outage=options.allow_outage
+    )
     fault = get_fault(options.fault, survivor=options.survivor)
     require_safe(facts, fault)
     target = choose_target(context, fault, facts.topology)

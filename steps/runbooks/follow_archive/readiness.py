@@ -81,7 +81,7 @@ def _exemptions(primary: Primary) -> Iterator[Risk]:
 
 
 def _secrets(primary: Primary) -> Iterator[Risk]:
-    for login in read_logins(primary.kube, primary.topology.cluster, primary.connection):
+    for login in read_logins(primary.cluster, primary.connection):
         if not login.secret and not _has_copied_secret(primary, login):
             seen = f"no Secret here has the password of {login.user}@%"
             yield seen, f"copy the Secret {login.account.secret} from the source's site, and change its host names"
@@ -91,7 +91,7 @@ def _has_copied_secret(primary: Primary, login: ApplicationLogin) -> bool:
     name = login.account.secret
     with suppress(NotFound):
         if name and not OBJECT_NAME.problem(name):
-            password = primary.kube.secret(name).get("password", "")
+            password = primary.cluster.kube.secret(name).get("password", "")
             return not ApplicationLogin(login.user, name, login.account, password).is_rejected
     return False
 
@@ -104,7 +104,7 @@ def _differences(primary: Primary, manifest: Manifest) -> Iterator[Risk]:
     if lacking := sorted({*theirs.components, *theirs.plugins} - {*ours.components, *ours.plugins}):
         yield f"it lacks the source's {join_names(lacking)}", "install these components or plugins on each member"
     spec = lookup(manifest.cluster_spec, "spec") or {}
-    if "keyring" in spec and "keyring" not in primary.kube.cluster(primary.topology.cluster).spec:
+    if "keyring" in spec and "keyring" not in primary.cluster.read().spec:
         yield "it lacks the source's keyring", "create a standby with like=backup"
     chosen = {**settings_of(spec.get("mycnf", "")), **theirs.persisted}
     wanted = {

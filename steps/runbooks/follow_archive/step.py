@@ -17,6 +17,7 @@ from steps.cluster.health.standby import replacement_advice
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.standby_role import FOLLOW, PROMOTE, Phase, change_role, role_of
 from steps.cluster.operations.standby_fence import Primary, admitting_operator, control_primary
@@ -63,7 +64,7 @@ def follow_archive(options: TargetOptions) -> FollowOutputs:
 
 def _follow_until_stopped(options: TargetOptions, keys: KeyWatch) -> FollowOutputs:
     kube = client.connect(options.namespace)
-    with short_time_limits(), admitting_operator(kube, options.cluster, _ChannelCleaner(kube)):
+    with short_time_limits(), admitting_operator(ClusterHandle(kube, options.cluster), _ChannelCleaner(kube)):
         while not keys.reason_to_stop():
             cluster = kube.find_cluster(options.cluster)
             if cluster is None or cluster.is_being_deleted or not role_of(cluster).must_be_fenced:
@@ -92,8 +93,8 @@ class _Follower:
     """Works until the cluster's role or its lock changes."""
 
     def __init__(self, kube: Kube, cluster: Cluster, keys: KeyWatch) -> None:
-        self._kube = kube
         self._cluster = cluster
+        self._handle = ClusterHandle(kube, cluster.name)
         self._keys = keys
         self._role = role_of(cluster)
         self._status = status_of(cluster)
@@ -119,7 +120,7 @@ class _Follower:
             self._save()  # The run for which the follower pauses may purge the binary logs.
 
     def _is_current(self) -> bool:
-        cluster = self._kube.find_cluster(self._cluster.name)
+        cluster = self._handle.find()
         if self._keys.reason_to_stop() or cluster is None or cluster.is_being_deleted:
             return False
         return (role_of(cluster), _lock_holder(cluster)) == (self._role, _lock_holder(self._cluster))
@@ -133,7 +134,7 @@ class _Follower:
     def _work(self) -> None:
         if run := _lock_holder(self._cluster):
             raise Temporary(f"The follower waits for the run {run}.")
-        with control_primary(self._kube, self._cluster.name, is_follower=True) as primary:
+        with control_primary(self._handle, is_follower=True) as primary:
             # The role is read again under the session's lock, so that a cluster is never fenced after its promotion.
             if not self._is_current():
                 return
@@ -148,7 +149,7 @@ class _Follower:
         with closing(LocalWrites(primary, base | GtidSet.parse(self._status.checked))) as local:
             self._note_local_writes(local)
             with (
-                open_source(self._kube.namespace, self._role) as source,
+                open_source(self._handle.namespace, self._role) as source,
                 closing(Replay(primary, source, base)) as replay,
             ):
                 self._record_earlier_skips(primary, source)
@@ -177,7 +178,7 @@ class _Follower:
         """Raise Temporary while a promotion has a target. It takes the cluster lock only after its approval."""
         if not self._role.delay_seconds:
             return
-        for run in self._kube.all("workflows", NOT_COMPLETED):
+        for run in self._handle.kube.all("workflows", NOT_COMPLETED):
             if _promotes_to_target(run, self._cluster.name):
                 raise Temporary(f"The follower waits for the run {name_of(run)}, so that it does not pass its target.")
 
@@ -187,7 +188,7 @@ class _Follower:
         lacking = source.out_of_order(GtidSet.parse(role.base)) - executed(primary.connection)
         recorded = GtidSet.parse(role.skipped)
         if lacking - recorded:
-            change_role(self._kube, self._cluster.name, role, replace(role, skipped=str(recorded | lacking)))
+            change_role(self._handle, role, replace(role, skipped=str(recorded | lacking)))
 
     def _note_local_writes(self, local: LocalWrites) -> None:
         self._status = replace(
@@ -225,7 +226,7 @@ class _Follower:
     def _save(self) -> None:
         status = replace(self._status, written=time.time())
         with suppress(Temporary, NotFound):
-            save_status(self._kube, self._cluster.name, status)
+            save_status(self._handle, status)
             self._reported = status
 
     def _cures(self, error: StepError) -> list[advice.Advice]:

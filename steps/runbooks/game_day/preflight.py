@@ -4,13 +4,15 @@ from dataclasses import dataclass
 
 from steps.clients.kube.kubectl import kubectl
 from steps.cluster.model import client
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.approval import Approval, ApprovalOutputs
 from steps.cluster.model.policy.declared import read_declarations
 from steps.cluster.model.policy.production import is_production
-from steps.core.advice import Risk, note_risk
+from steps.core.advice import Risk
 from steps.core.declare import parameter, step
 from steps.core.errors import Refused
 from steps.core.log import log
+from steps.core.outputs import OutputsWithRisk
 from steps.core.text import DRY_RUN, counted
 from steps.runbooks.game_day.options import PreflightOptions
 lazy from steps.cluster.model.labels import DRILLS_LABEL
@@ -20,7 +22,7 @@ lazy from steps.runbooks.game_day import plan
 
 
 @dataclass(frozen=True)
-class GameDayPreflightOutputs(ApprovalOutputs):
+class GameDayPreflightOutputs(ApprovalOutputs, OutputsWithRisk):
     plan: str = parameter("The game day's plan and the results of the preflight checks.", is_global=True)
 
 
@@ -48,7 +50,7 @@ def game_day_preflight(options: PreflightOptions) -> GameDayPreflightOutputs:
         )
     if is_switched_off(kill_switch := read_kill_switch(kube)):
         reasons.append(f"{kill_switch_message(kill_switch)}: set it to 'on'")
-    status = check_steady_state(kube, cluster)
+    status = check_steady_state(ClusterHandle(kube, cluster))
     reasons += [f"{reason}: run check-cluster" for reason in status.lacking]
     if reasons:
         raise Refused.because(reasons)
@@ -65,6 +67,6 @@ def game_day_preflight(options: PreflightOptions) -> GameDayPreflightOutputs:
     if approval.is_needed:
         text += " The approval covers only this list. Each drill chooses its pod or node when it starts."
     text = approval.bind(text, plan.scope(cluster, entries))
-    note_risk(Risk.DOWNTIME)  # The declaration has no disruption, because each drill is a run of its own.
+    risk = Risk.DOWNTIME  # The declaration has no disruption, because each drill is a run of its own.
     log("plan-made", plan=text, dry_run=options.dry_run)
-    return GameDayPreflightOutputs(go=not options.dry_run, needs_approval=approval.is_needed, plan=text)
+    return GameDayPreflightOutputs(go=not options.dry_run, needs_approval=approval.is_needed, plan=text, risk=risk)

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from steps.cluster.health.finding import CRITICAL
 from steps.cluster.locks import cluster_lock
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.facts.read_facts import read_facts
 from steps.core.errors import Temporary
 from steps.core.log import log
@@ -24,15 +24,15 @@ class ClusterStatus:
     lacking: list[str]
 
 
-def check_steady_state(kube: Kube, cluster: str) -> ClusterStatus:
+def check_steady_state(cluster: ClusterHandle) -> ClusterStatus:
     """Check once whether a cluster is steady.
 
     Raises:
         BadParameters: The cluster does not exist.
         Temporary: The cluster's state could not be read.
     """
-    lock = cluster_lock.read(kube.cluster(cluster))
-    facts = read_facts(kube, cluster)
+    lock = cluster_lock.read(cluster.read())
+    facts = read_facts(cluster)
     lacking = [f"the cluster is locked by {lock.workflow or 'an unknown workflow'}"] if lock else []
     if not facts.topology.is_whole:
         lacking.append(f"the group is not fully ONLINE: {facts.topology.summary()}")
@@ -48,19 +48,18 @@ def check_steady_state(kube: Kube, cluster: str) -> ClusterStatus:
 
 
 def wait_until_steady(
-    kube: Kube,
-    cluster: str,
+    cluster: ClusterHandle,
     limit_seconds: float,
     stop: Callable[[], str] = lambda: "",
     *,
-    check: Callable[[Kube, str], ClusterStatus] = check_steady_state,
+    check: Callable[[ClusterHandle], ClusterStatus] = check_steady_state,
 ) -> SteadyCheck:
     """Poll until the cluster is steady, the timeout expires or `stop` returns a reason, and return the last check."""
     logged = ""
     attempts = poll(limit_seconds, interval=min(PAUSE_SECONDS, limit_seconds))
     for _ in attempts:
         try:
-            status = check(kube, cluster)
+            status = check(cluster)
         except Temporary as error:
             status = ClusterStatus("the cluster's state could not be read", [str(error)])
         if not status.lacking or attempts.expired or stop():

@@ -29,6 +29,7 @@ from steps.clients.kube.workflows import (
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.settings import is_switched_off
 from steps.core import polling
@@ -112,7 +113,7 @@ class GameDay:
         state: State,
         rules: Rules,
         stop_reason: Callable[[], str] = lambda: "",
-        check: Callable[[Kube, str], ClusterStatus] = check_steady_state,
+        check: Callable[[ClusterHandle], ClusterStatus] = check_steady_state,
     ) -> None:
         self._check = check
         self._kube, self._bucket, self.state, self._rules, self._stop_reason = kube, bucket, state, rules, stop_reason
@@ -159,7 +160,9 @@ class GameDay:
         state = self.state
         if after not in state.looks:
             limit = self._rules.steady_limit_seconds
-            steady_check = wait_until_steady(self._kube, state.cluster, limit, self._must_stop, check=self._check)
+            steady_check = wait_until_steady(
+                ClusterHandle(self._kube, state.cluster), limit, self._must_stop, check=self._check
+            )
             state.looks[after] = steady_check
             if not steady_check.steady and not state.stopped:
                 reason = self._must_stop() or (

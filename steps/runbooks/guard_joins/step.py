@@ -9,7 +9,7 @@ import click
 
 from steps.cluster.locks.record import read_annotation
 from steps.cluster.model import client
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.model.policy.declared import may_be_on
 from steps.cluster.operations.join_guard import guarding_joins
@@ -40,13 +40,14 @@ def guard_joins(namespace: str, cluster: str, remove: bool = False) -> GuardJoin
     The step also keeps a scheduled event on every member that does the same, and drops it when the label is removed.
     """
     kube, terminated = client.connect(namespace), stop_on_sigterm()
+    handle = ClusterHandle(kube, cluster)
     if remove:
-        return _remove(kube, cluster)
-    with guarding_joins(kube, cluster):
-        return _guard(kube, cluster, terminated)
+        return _remove(handle)
+    with guarding_joins(handle):
+        return _guard(handle, terminated)
 
 
-def _guard(kube: Kube, cluster: str, terminated: Callable[[], str]) -> GuardJoinsOutputs:
+def _guard(cluster: ClusterHandle, terminated: Callable[[], str]) -> GuardJoinsOutputs:
     ended = GuardJoinsOutputs(f"no cluster {cluster} has the label {JOIN_GUARD}=on")
     next_check, reported = now(), list[str]()
     uid = ""
@@ -56,8 +57,8 @@ def _guard(kube: Kube, cluster: str, terminated: Callable[[], str]) -> GuardJoin
         if now() < next_check:
             continue
         with suppress(Temporary):
-            reads = kube.caching()
-            resource = reads.find_cluster(cluster)
+            reads = cluster.kube.caching()
+            resource = reads.find_cluster(cluster.name)
             # A restore may have created another cluster of this name since the last check.
             if resource is None or resource.is_being_deleted or uid not in ("", resource.uid):
                 return ended
@@ -65,20 +66,20 @@ def _guard(kube: Kube, cluster: str, terminated: Callable[[], str]) -> GuardJoin
             if read_annotation(resource) is not None:  # That run may change the same server variables.
                 continue
             is_on = may_be_on(reads, resource, JOIN_GUARD)
-            problems = reconcile_guard_events(reads, cluster)
+            problems = reconcile_guard_events(ClusterHandle(reads, cluster.name))
             if not problems and not is_on:
                 return ended
             if not problems:
                 next_check = now() + _EVENT_SECONDS
             elif problems != reported:
-                log("join-guard-event-postponed", cluster=cluster, why=" ".join(problems))
+                log("join-guard-event-postponed", cluster=cluster.name, why=" ".join(problems))
             reported = problems
     raise Temporary("The join guard was stopped.")  # After an eviction, Argo's retry is faster than the schedule.
 
 
-def _remove(kube: Kube, cluster: str) -> GuardJoinsOutputs:
-    kube.cluster(cluster)  # Raises an error if the cluster does not exist.
+def _remove(cluster: ClusterHandle) -> GuardJoinsOutputs:
+    cluster.read()  # Raises an error if the cluster does not exist.
     for _ in poll(_REMOVE_SECONDS, LABEL_SECONDS):
-        if not (problems := reconcile_guard_events(kube, cluster, remove=True)):
+        if not (problems := reconcile_guard_events(cluster, remove=True)):
             return GuardJoinsOutputs(f"No member of {cluster} has the join guard's event any more.")
     raise StepError(f"Some members of {cluster} may still have the join guard's event. {' '.join(problems)}")

@@ -115,16 +115,16 @@ class SqlImport(Change[ImportOptions, ImportOutputs, None]):
     @cached_property
     def target(self) -> Target:
         with self._deleting_rejected_upload():
-            return find_primary(self.kube, self.cluster)
+            return find_primary(self.handle)
 
     def read_topology(self) -> Topology:
-        return read_topology(self.kube, self.cluster, credentials=self.target.credentials)
+        return read_topology(self.handle.with_credentials(self.target.credentials))
 
     def plan(self) -> Plan[None]:
         if not (self.dry_run or approved_plan.exists() or read_declarations(self.kube).may_protect(self.resource)):
             return Plan()  # `apply` makes the same checks, so do not read a large file once more.
         with self._deleting_rejected_upload(), fail_on_sigterm():
-            target = find_primary(self.kube, self.cluster)
+            target = find_primary(self.handle)
             # Existing objects are checked below, because they may be those of an interrupted attempt.
             result = import_file(self.stored, target, replace(self.request, dry_run=True, replace=True))
             with target.session() as connection:
@@ -150,7 +150,7 @@ class SqlImport(Change[ImportOptions, ImportOutputs, None]):
     def apply(self, found: None) -> None:
         with self._deleting_rejected_upload():
             self.before = self.read_topology()
-            with scratch_on_demand(self.kube, self.bucket, self.cluster, self.workflow) as scratch:
+            with scratch_on_demand(self.handle, self.bucket, self.workflow) as scratch:
                 self.result = import_file(self.stored, self.target, self.request, scratch)
         self.summary = "\n  ".join(summary(self.result))
         self.aside = ",".join(self.result.aside)

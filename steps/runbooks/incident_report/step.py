@@ -16,6 +16,7 @@ from steps.cluster.health.finding import CRITICAL, OK, Finding, unknown
 from steps.cluster.health.stalls import findings, routers
 from steps.cluster.health.stalls.screen import screen
 from steps.cluster.model import client
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.auto_repair import RepairPolicy
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.state.waiting import FAILOVER_SECONDS
@@ -96,7 +97,8 @@ def incident_report(options: IncidentReportOptions) -> IncidentReportOutputs:
     seconds = min(duration_seconds(options.since) or 0, LONGEST_PERIOD.total_seconds())
     start = datetime.now(UTC) - timedelta(seconds=seconds)
     kube = client.connect(options.namespace)
-    collector = Collector(kube, cluster, options.operator_namespace)
+    handle = ClusterHandle(kube, cluster)
+    collector = Collector(handle, options.operator_namespace)
     evidence = collector.collect(start)
     has_events = any(lookup(event, "involvedObject", "kind") == "InnoDBCluster" for event in evidence.events)
     if evidence.is_deleted and not evidence.servers and not has_events:
@@ -104,12 +106,12 @@ def incident_report(options: IncidentReportOptions) -> IncidentReportOutputs:
         kube.cluster(cluster)
     log("evidence-collected", logs=len(evidence.logs), events=len(evidence.events), members=len(evidence.members))
     if options.wait_seconds and collector.credentials and present.needs_primary(evidence):
-        present.wait_for_primary(kube, cluster, collector.credentials, options.wait_seconds)
+        present.wait_for_primary(handle.with_credentials(collector.credentials), options.wait_seconds)
         evidence = collector.collect(start).after(evidence)
     if evidence.is_state_unknown:
         findings, diagnosis = [unknown("health", "no server's certificate could be verified")], Diagnosis()
     else:
-        findings, diagnosis = present.check_and_advise(kube, cluster, collector.credentials)
+        findings, diagnosis = present.check_and_advise(handle, collector.credentials)
 
     objects = [evidence.resource or {}, *evidence.seen_servers, *evidence.routers]
     redactor = Redactor(collector.secrets | inline_secrets(objects))
@@ -143,7 +145,7 @@ def incident_report(options: IncidentReportOptions) -> IncidentReportOutputs:
         json=folder / JSON,
         archive=archive if archive.exists() else None,
         sealed=sealed,
-        auto_repair="requested" if _wants_repair(kube, cluster) else "",
+        auto_repair="requested" if _wants_repair(handle) else "",
     )
 
 
@@ -154,9 +156,9 @@ def _write_pages(document: dict[str, Any], advised: Sequence[advice.Advice], sea
     return [html, data]
 
 
-def _wants_repair(kube: client.Kube, cluster: str) -> bool:
+def _wants_repair(cluster: ClusterHandle) -> bool:
     with suppress(StepError):  # The report matters more, and the hourly check also starts the repair.
-        return RepairPolicy.of(with_declared(kube, kube.cluster(cluster))).is_requested
+        return RepairPolicy.of(with_declared(cluster.kube, cluster.read())).is_requested
     return False
 
 

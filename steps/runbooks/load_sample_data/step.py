@@ -85,7 +85,7 @@ class SampleLoad(Change[SampleDataOptions, LoadSampleDataOutputs, _Found]):
     def plan(self) -> Plan[_Found]:
         schema, replace = self.options.schema, self.options.replace
         wanted = DataSet(self.options.rows, self.options.seed)
-        topology = read_topology(self.kube, self.cluster, credentials=self.credentials)
+        topology = read_topology(self.handle)
         if (primary := topology.primary) is None:
             raise Temporary(f"{self.cluster} has no primary to write to: {topology.summary()}. Run check-cluster.")
         require_writable(topology, self.credentials)

@@ -20,6 +20,7 @@ from steps.clients.mysql.connection import query, quoted
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.move_record import Move, update
 from steps.cluster.state.move_channel import CHANNEL
 from steps.cluster.state.restores.recovery import remove_channel
@@ -43,6 +44,7 @@ def dump_of(kube: Kube, move: Move, parallel: int = 0) -> Iterator[MoveDump]:
 
 def copy_schemas(kube: Kube, move: Move, source: SourceServer, parallel: int) -> Move:
     """Load a snapshot of the source, and return the move with its first checkpoint."""
+    cluster = ClusterHandle(kube, move.cluster)
     schemas = Schemas.of(move)
     with dump_of(kube, move, parallel) as dump:
         if not move.file:
@@ -56,20 +58,20 @@ def copy_schemas(kube: Kube, move: Move, source: SourceServer, parallel: int) ->
         if not move.executed:
             if not dump.is_complete():
                 raise StepError("The dump of the interrupted copy was deleted.", None, [move.start_over()])
-            with source.session() as theirs, find_primary(kube, move.cluster).session() as ours:
+            with source.session() as theirs, find_primary(cluster).session() as ours:
                 copy_time_zones(theirs, ours)
             load = partial(restore_from, dump.source, name=str(source), only=[], keep_events_disabled=True)
             load = partial(load, parallel=parallel, workflow=move.id)
-            if missing := on_primary(kube, move.cluster, load, never_alone).missing_objects:
-                raise _incomplete(kube, move, missing)
-            with find_primary(kube, move.cluster).session() as connection:
+            if missing := on_primary(cluster, load, never_alone).missing_objects:
+                raise _incomplete(cluster, move, missing)
+            with find_primary(cluster).session() as connection:
                 move = update(kube, move, executed=str(executed(connection)))
         dump.delete()
     return move
 
 
-def _incomplete(kube: Kube, move: Move, missing: str) -> StepError:
-    with find_primary(kube, move.cluster).session() as connection:
+def _incomplete(cluster: ClusterHandle, move: Move, missing: str) -> StepError:
+    with find_primary(cluster).session() as connection:
         own = [restore for restore in read_restores(connection) if restore.workflow == move.id]
         rejected = [item for restore in own for item in read_missing(connection, restore.id)]
     if not rejected:

@@ -14,7 +14,7 @@ from steps.backups.loading.rows import Target
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.error_numbers import suppress_mysql
 from steps.clients.mysql.tokens import tokenize
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.blocker import Blocker
 from steps.core.errors import StepError
 from steps.core.text import counted, join_names
@@ -51,8 +51,7 @@ class Rehearsal:
         primary: The cluster's primary, with the addresses of the other members.
     """
 
-    kube: Kube
-    cluster: str
+    cluster: ClusterHandle
     workflow: str
     primary: Target
     source: SourceServer
@@ -74,7 +73,7 @@ class Rehearsal:
             return self._judge(scratch, theirs, load_definitions(scratch, dump, plan, str(self.source)))
 
     def _read_source(self, dump: FolderSource) -> tuple[RestorePlan, Inventory]:
-        plan, inventory = dump_definitions(self.source, self.schemas, dump, self.kube.namespace)
+        plan, inventory = dump_definitions(self.source, self.schemas, dump, self.cluster.namespace)
         if self.primary.others:  # The real load installs the source's plugins only on a single server.
             plan = replace(plan, settings=replace(plan.settings, plugins={}, components=()))
         return plan, inventory
@@ -82,7 +81,7 @@ class Rehearsal:
     def _scratch_server(self) -> AbstractContextManager[Target]:
         with self.primary.session() as connection:
             [(version,)] = query(connection, "SELECT @@version")
-        return scratch_server(self.kube, self.cluster, self.workflow, version, "rehearsal")
+        return scratch_server(self.cluster, self.workflow, version, "rehearsal")
 
     def _judge(self, scratch: Target, theirs: Inventory, rejected: list[MissingObject]) -> Rehearsed:
         with scratch.session() as connection:

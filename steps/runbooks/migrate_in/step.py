@@ -27,7 +27,7 @@ from steps.cluster.state.facts.read_volumes import read_volumes
 from steps.cluster.state.move_channel import CHANNEL, read_status
 from steps.cluster.state.replication_wait import wait_until_applied
 from steps.cluster.state.restores.recovery import remove_channel
-from steps.cluster.state.topology import server_addresses
+from steps.cluster.state.topology import read_topology, server_addresses
 from steps.core.advice import Advice, Risk, offer
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError
@@ -153,7 +153,7 @@ class MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
             events = [f"{event.schema}.{event.name}" for event in read_events(target) if event.status != "ENABLED"]
         if bool(status.receiver) != (self.verdict == "following"):
             raise StepError(f"{self.cluster} {status}, which was not planned.")
-        topology = self.group.topology()
+        topology = read_topology(self.handle)
         wait_until_applied(topology, self.credentials, str(gtids))
         if events:
             self.result += f"\nDisabled events: {join_names(events)}."
@@ -171,7 +171,7 @@ class MoveChange(Change[MigrateInOptions, MigrateInOutputs, _Found]):
         return MigrateInOutputs(verdict, summary or result)
 
     def store(self, move: Move | None) -> None:
-        retry_on_conflict(lambda: store(self.kube, self.kube.cluster(self.cluster), move), "The move was not recorded")
+        retry_on_conflict(lambda: store(self.kube, self.handle.read(), move), "The move was not recorded")
 
 
 class Follow(MoveChange):
@@ -271,9 +271,7 @@ class Follow(MoveChange):
             return Rehearsed(warnings=[f"{NOT_REHEARSED}, because rehearse is false."])
         if is_refused:  # Do not keep the user waiting for a scratch server.
             return Rehearsed(warnings=[f"{NOT_REHEARSED}. The rehearsal starts when the other checks pass."])
-        rehearsal = Rehearsal(
-            self.kube, self.cluster, self.workflow, self._group, check.server, check.schemas, accounts
-        )
+        rehearsal = Rehearsal(self.handle, self.workflow, self._group, check.server, check.schemas, accounts)
         with fail_on_sigterm():
             return rehearsal.run()
 
@@ -377,7 +375,7 @@ class Follow(MoveChange):
             source = create_account(kube, move, source)
         if move.phase == Phase.COPYING:
             move = copy_schemas(kube, move, source, self.options.parallel)
-        self.primary = find_primary(kube, self.cluster)
+        self.primary = find_primary(self.handle)
         with source.session() as connection, self.primary.session() as target:
             accounts = choose_accounts(connection, target, move)
         move = copy_accounts(kube, move, self.primary, accounts)
@@ -392,7 +390,7 @@ class Follow(MoveChange):
         self.result = "\n".join([self.result, *accounts.describe()])
 
     def _follow(self, move: Move, source: SourceServer) -> None:
-        clear_members(self.kube, move, self.group.topology())
+        clear_members(self.kube, move, read_topology(self.handle))
         with open_channel(self.primary, move) as channel:
             while True:
                 if not channel.status().is_running:
@@ -412,7 +410,7 @@ class Follow(MoveChange):
     def _write_authority(self, certificates: str, target: Connection) -> str:
         """Store the source's CA in the primary's temporary directory, because a channel accepts only a file."""
         path = f"{query(target, 'SELECT @@tmpdir')[0][0].partition(':')[0]}/tiphys-move-{self.resource.uid}.pem"
-        pods = {address: pod for pod, address in server_addresses(self.kube.servers(self.cluster)).items()}
+        pods = {address: pod for pod, address in server_addresses(self.handle.servers()).items()}
         command = ["sh", "-c", 'head -c "$1" >"$2"', "sh", str(len(certificates)), path]
         if (result := self.kube.execute(pods[self.primary.host], "mysql", command, stdin=certificates)).exit_code:
             raise StepError(f"The source's CA could not be written to {path} on the primary: {result.stderr}")

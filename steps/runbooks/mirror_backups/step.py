@@ -20,10 +20,11 @@ from steps.clients.s3.refusals import optional_write
 from steps.cluster.health.finding import advice_of
 from steps.cluster.model.options import dry_run as dry_run_option
 from steps.cluster.model.policy.mirror import MIRROR
-from steps.core.advice import Risk, manual, note_risk, offer
+from steps.core.advice import Risk, manual, offer
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, FoundCritical, StepError, Temporary
 from steps.core.log import log
+from steps.core.outputs import OutputsWithRisk
 from steps.core.parameters import CLUSTER_NAME, NAMESPACE_NAME, OBJECT_NAME, Text
 from steps.core.text import counted, join_names, sentence
 from steps.core.threads import map_in_threads
@@ -88,7 +89,7 @@ class MirrorOptions(TargetOptions):
 
 
 @dataclass(frozen=True)
-class MirrorOutputs:
+class MirrorOutputs(OutputsWithRisk):
     recoverable_until: str = parameter(
         "Latest time to which the mirror can recover. Empty if it has no backup.", is_global=True
     )
@@ -172,10 +173,9 @@ class _Run:
             raise BadParameters(f"{options.cluster} has no status of {status.title}. Its mirrors: {others}.")
         if not options.dry_run:
             self._own.delete(status_key(options.namespace, options.cluster, status.name))
-        note_risk(Risk.NONE)
         verb = "would remove" if options.dry_run else "removed"
         summary = f"{verb} the status of {status.title}; its copies stay"
-        return MirrorOutputs("", 0, 0, "", plan=summary, summary=summary)
+        return MirrorOutputs("", 0, 0, "", plan=summary, summary=summary, risk=Risk.NONE)
 
     def copy(self, mirror: Mirror, keys: KeyWatch | None) -> None:
         try:
@@ -213,10 +213,10 @@ class _Run:
 def _preview(mirror: Mirror) -> MirrorOutputs:
     missing = [each.name for each in mirror.survey.missing]
     expired = Retention(mirror.sides, mirror.survey.record).plan().removed
-    note_risk(Risk.DATA_LOSS if expired else Risk.NONE)
+    risk = Risk.DATA_LOSS if expired else Risk.NONE
     copies = join_names(missing) or "no backup"
     plan = f"would copy {copies} and any new binlogs, and prune {join_names(expired) or 'none'}"
-    return _outputs(mirror.status(), len(missing), len(expired), plan)
+    return replace(_outputs(mirror.status(), len(missing), len(expired), plan), risk=risk)
 
 
 def _conclude(mirror: Mirror, status: MirrorStatus) -> MirrorOutputs:

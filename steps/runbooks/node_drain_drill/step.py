@@ -11,6 +11,7 @@ from datetime import UTC, datetime, timedelta
 from steps.backups.status.backups import backup_status, judge_backups, read_backups
 from steps.cluster.model import client
 from steps.cluster.model import options as shared
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import Approval, ApprovalOutputs
 from steps.cluster.model.policy.declared import with_declared
@@ -85,9 +86,10 @@ def drain_measure(options: DrainMeasureOptions) -> MeasureOutputs:
         seconds = options.timeout_seconds + options.hold_seconds + options.eviction_seconds
         expires = datetime.now(UTC) + timedelta(hours=1, seconds=seconds)
         requested = replace(requested, expires=expires.isoformat(timespec="seconds"))
+    handle = ClusterHandle(kube, options.cluster)
     with reporting_refusal(kube, options.workflow):
-        facts, context = read_facts(kube, options.cluster, options.workflow)
-        inventory = inspect_node(kube, options.cluster, facts.topology, requested)
+        facts, context = read_facts(handle, options.workflow)
+        inventory = inspect_node(handle, facts.topology, requested)
         approved_plan.require_covered(scope(inventory))
         fault = DrainNode(inventory, requested)
         measurement = run_drill(options, facts, context, fault, stop_reason)
@@ -131,8 +133,9 @@ def drain_preflight(options: DrainPreflightOptions) -> DrainPreflightOutputs:
         requested = replace(requested, node="")
     dry_run = options.dry_run
     kube = client.connect(options.namespace)
-    facts, context = read_facts(kube, options.cluster, options.workflow)
-    inventory = inspect_node(kube, options.cluster, facts.topology, requested)
+    handle = ClusterHandle(kube, options.cluster)
+    facts, context = read_facts(handle, options.workflow)
+    inventory = inspect_node(handle, facts.topology, requested)
     fault = DrainNode(inventory, requested)
     require_safe(facts, fault)
     if reasons := fault.client_refusals(context):

@@ -232,7 +232,7 @@ class ForcedPromotion(Promotion):
 
     def conclude(self, found: Found) -> None:
         super().conclude(found)
-        with suppress(Temporary), open_primary(self.kube, self.cluster) as primary:
+        with suppress(Temporary), open_primary(self.handle) as primary:
             if choices := announce_prepared(primary.connection):
                 offer(
                     manual(f"Ask the transaction manager, then run: {choices}.", "Prepared XA transactions hold locks.")

@@ -98,7 +98,7 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
         )
 
     def _plan_standby(self, role: Role) -> Plan[Found]:
-        with open_primary(self.kube, self.cluster) as primary, closing(self._local_writes(primary, role)) as local:
+        with open_primary(self.handle) as primary, closing(self._local_writes(primary, role)) as local:
             blockers = self._divergence_blockers(local.describe())
             if self.is_blocked(blockers):
                 return Plan(refusals=blockers)
@@ -117,14 +117,14 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
 
     @contextmanager
     def observe(self) -> Iterator[None]:
-        with fail_on_sigterm(), admitting_operator(self.kube, self.cluster, partial(release_servers, self.kube)):
+        with fail_on_sigterm(), admitting_operator(self.handle, partial(release_servers, self.kube)):
             yield
 
     def apply(self, found: Found) -> None:
         if found.role.phase == Phase.STANDBY:
             retry_temporary(self._start_archive, FAILOVER_SECONDS)
             retry_temporary(partial(self._take_over, found), self.options.wait_seconds + FAILOVER_SECONDS)
-        open_cluster(self.kube, self.cluster)
+        open_cluster(self.handle)
 
     def _start_archive(self) -> None:
         if with_declared(self.kube, self.resource).labels.get(BINLOGS_LABEL) != "on":
@@ -137,19 +137,19 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
             raise StepError(
                 f"{error} A forced promotion can do without this bucket: add {NO_ARCHIVE} to accept."
             ) from error
-        with control_primary(self.kube, self.cluster) as primary:
+        with control_primary(self.handle) as primary:
             read = partial(running_archive, self._own, self.resource, primary.group)
             gtids = primary.confirmed_gtids()
-        run_schedule_now(self.kube, self.cluster)
+        run_schedule_now(self.handle)
         wait_until_archived(read, gtids, ARCHIVER_START_SECONDS)
 
     def _take_over(self, found: Found) -> None:
-        with control_primary(self.kube, self.cluster) as primary:
-            if role_of(self.kube.cluster(self.cluster)).phase != Phase.STANDBY:
+        with control_primary(self.handle) as primary:
+            if role_of(self.handle.read()).phase != Phase.STANDBY:
                 return
             with closing(self._local_writes(primary, found.role)) as local:
                 role = self.catch_up(primary, found, partial(self._record_use, primary, found.role, local))
-            change_role(self.kube, self.cluster, found.role, replace(role, phase=Phase.OPENING))
+            change_role(self.handle, found.role, replace(role, phase=Phase.OPENING))
 
     def _record_use(self, primary: Primary, role: Role, local: LocalWrites) -> None:
         gtids = (GtidSet.parse(role.base) - GtidSet.parse(role.skipped)) | primary.confirmed_gtids()
@@ -190,7 +190,7 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
         )
 
     def verify(self, found: Found) -> None:
-        prove_open(self.kube, self.cluster)
+        prove_open(self.handle)
 
     def conclude(self, found: Found) -> None:
         way_back = "If the old primary still exists, let it follow this cluster with create-standby at its site."
@@ -198,7 +198,7 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
         if with_declared(self.kube, self.resource).labels.get(BACKUPS_LABEL) != "on":
             label = f"label innodbcluster {self.cluster} -n {self.kube.namespace} {BACKUPS_LABEL}=on --overwrite"
             offer(manual(f"Schedule them:\n{kubectl(label)}", f"{self.cluster} has no scheduled backups."))
-        opened_at = datetime.fromtimestamp(role_of(self.kube.cluster(self.cluster)).opened_at, UTC)
+        opened_at = datetime.fromtimestamp(role_of(self.handle.read()).opened_at, UTC)
         try:
             template = self.kube.get("workflowtemplates", BACKUP)
             create_run(
@@ -207,12 +207,12 @@ class Promotion(Change[PromoteOptions, PromoteOutputs, Found]):
         except StepError as error:
             offer(submit(BACKUP, f"The backup was not started: {error}", cluster=self.cluster))
         # A primary that has crashed during the replay keeps its channel, and no follower is left to remove that.
-        wait_for_servers(self.kube, self.cluster, self.credentials, FAILOVER_SECONDS)
-        resume_opened_events(self.kube, self.cluster)
-        retry_temporary(partial(disable_unrecorded_events, self.kube, self.cluster), FAILOVER_SECONDS)
+        wait_for_servers(self.handle, FAILOVER_SECONDS)
+        resume_opened_events(self.handle)
+        retry_temporary(partial(disable_unrecorded_events, self.handle), FAILOVER_SECONDS)
 
     def outputs(self, summary: str, found: Found | None) -> PromoteOutputs:
-        role = role_of(self.kube.cluster(self.cluster))
+        role = role_of(self.handle.read())
         if summary or not role.opened_at:
             return PromoteOutputs(summary or f"{self.cluster} is {role.describe()}.")
         if not role.fenced_at:

@@ -10,7 +10,7 @@ from steps.backups.purging.survey import BinlogUsage, survey
 from steps.clients.kube.quantities import amount
 from steps.cluster.health.storage import resize_advice
 from steps.cluster.model import options as shared
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import size_in_spec
 from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.state.login import find_login
@@ -19,6 +19,7 @@ from steps.core.advice import Advice, Risk
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import Refused, StepError
 from steps.core.log import log
+from steps.core.outputs import OutputsWithRisk
 from steps.core.parameters import Text
 from steps.core.parameters.spelling import duration_seconds
 from steps.core.submission import submit
@@ -55,7 +56,7 @@ class PurgeBinlogsOptions(TargetOptions):
 
 
 @dataclass(frozen=True)
-class PurgeBinlogsOutputs:
+class PurgeBinlogsOutputs(OutputsWithRisk):
     plan: str = parameter("The files that each member purges, and the reasons for keeping the rest.", is_global=True)
     summary: str = parameter("The purged files and the free space of each member.", is_global=True, default="")
     freed_bytes: int = parameter("Total size of the purged files on all members.", is_global=True, default=0)
@@ -87,7 +88,7 @@ class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs, _Found]):
         if self.automatic:
             accepted = []
             keep_seconds = max(keep_seconds, self.automatic.keep_seconds)
-        state = survey_cluster(self.kube, self.cluster)
+        state = survey_cluster(self.handle)
         if refusal := _refusal(state):
             return Plan(refusals=[refusal])
         plans = state.plans(keep_seconds, accepted)
@@ -114,7 +115,7 @@ class PurgeBinlogs(Change[PurgeBinlogsOptions, PurgeBinlogsOutputs, _Found]):
         _purge_all(self.purges, self._latest_plans, deadline, may_rotate=True)
         if any(plan.rotate for plan in self._latest_plans.values()):
             # The files that were just closed may go too, if the readers have their transactions by now.
-            self._latest_plans |= survey_cluster(self.kube, self.cluster).plans(found.keep_seconds, found.accepted)
+            self._latest_plans |= survey_cluster(self.handle).plans(found.keep_seconds, found.accepted)
             unblocked = {pod: purge for pod, purge in self.purges.items() if not purge.obstacle}
             _purge_all(unblocked, self._latest_plans, deadline, may_rotate=False)
 
@@ -158,10 +159,10 @@ def purge_binlogs(options: PurgeBinlogsOptions) -> PurgeBinlogsOutputs:
     return PurgeBinlogs(options).run()
 
 
-def survey_cluster(kube: Kube, cluster: str) -> BinlogUsage:
+def survey_cluster(cluster: ClusterHandle) -> BinlogUsage:
     # An unreadable entry in the ConfigMap tiphys-clusters is an error, because it might turn archiving on.
-    resource = with_declared(kube, kube.cluster(cluster), strict=True)
-    return survey(kube, resource, find_login(kube, resource).credentials)
+    resource = with_declared(cluster.kube, cluster.read(), strict=True)
+    return survey(cluster.kube, resource, find_login(cluster.kube, resource).credentials)
 
 
 def _refusal(state: BinlogUsage) -> str:

@@ -25,6 +25,7 @@ from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.cluster_lock import ClusterLock, is_stale
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BACKUPS_LABEL
 from steps.cluster.model.move_record import last_move
 from steps.cluster.model.policy.declaration import JOIN_GUARD
@@ -113,7 +114,7 @@ def _remove_declined_guards(kube: Kube, clusters: list[Cluster], now: datetime) 
         is_new = created is not None and now - created < _NEW_CLUSTER
         is_idle = cluster.is_initialized and cluster_lock.read_annotation(cluster) is None
         if is_new and is_idle and not may_be_on(kube, cluster, JOIN_GUARD):
-            update_guard_events(kube, cluster.name)
+            update_guard_events(ClusterHandle(kube, cluster.name))
 
 
 def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None], errors: ErrorCollector) -> ReapOutputs:
@@ -214,7 +215,9 @@ class _Reaper:
 
     def end_dead_sessions(self) -> None:
         with self.errors.collect(what="sessions of dead steps"):
-            map_in_threads(lambda cluster: end_dead_sessions(self.kube, cluster.name), self.found.clusters, most=4)
+            map_in_threads(
+                lambda cluster: end_dead_sessions(ClusterHandle(self.kube, cluster.name)), self.found.clusters, most=4
+            )
 
     def start_due_backups(self) -> None:
         with self.errors.collect(what="backup schedules"):
@@ -316,7 +319,7 @@ class _Reaper:
     def maintain_moves(self) -> None:
         for cluster in filter(last_move, self.found.clusters):
             with self.errors.collect(cluster=cluster.name, what="move"):
-                maintain(self.kube, cluster.name)
+                maintain(ClusterHandle(self.kube, cluster.name))
 
     def roll_back_slow_runs(self) -> None:
         for name, lock in self.slow_locks.items():

@@ -14,6 +14,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.error_numbers import cause_number
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.clone_status import COMPLETED, IN_PROGRESS, read_clone_status
 from steps.cluster.state.cluster_set import read_cluster_set
 from steps.cluster.state.operator.accounts import operator_login
@@ -62,7 +63,7 @@ class Clone:
         if donor is None or not donor.is_online:
             return f"the donor {self.donor} is not ONLINE"
         # A new server has no root account until it has the group's data.
-        login = operator_login(self.kube, snapshot.cluster.name, self.credentials)
+        login = operator_login(ClusterHandle(self.kube, snapshot.cluster.name), self.credentials)
         with session(address, SERVER_PORT, login, what=self.pod) as connection:
             clone = read_clone_status(connection)
             if clone.state == IN_PROGRESS:

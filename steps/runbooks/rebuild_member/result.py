@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.gtid import describe_gtids
 from steps.clients.mysql.held_gtids import held_gtids
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.registered import INSTANCES_SQL
 from steps.cluster.operations.creation.cloned_servers import ClonedServers
 from steps.cluster.operations.creation.old_volumes import claim_of
@@ -47,10 +47,8 @@ def stale_rows(rows: Iterable[Sequence[str]], member: Member, old_uuid: str) -> 
 
 
 def wait_for_member(
-    kube: Kube,
-    cluster: str,
+    cluster: ClusterHandle,
     pod: str,
-    credentials: Credentials,
     *,
     claim_uid: str,
     old_uuid: str,
@@ -63,14 +61,14 @@ def wait_for_member(
     Raises:
         TimedOut: That did not happen within `seconds`, which progress extends by `stall_seconds`.
     """
-    replaced, cloned = False, ClonedServers(kube, credentials)
+    replaced, cloned = False, ClonedServers(cluster.kube, cluster.credentials)
 
     def unmet(snapshot: ClusterSnapshot) -> str:
         nonlocal replaced
         if not replaced:
             # `snapshot` may have been read before the old volume claim was removed, and still show the old server.
             # Poll once more after the old volume claim has disappeared, to get a fresh snapshot.
-            replaced = volume.old_claim(kube, pod, claim_uid) is None
+            replaced = volume.old_claim(cluster.kube, pod, claim_uid) is None
             return f"{pod} is starting" if replaced else f"the old claim {claim_of(pod)} has not been removed yet"
         if (view := snapshot.topology.views.get(pod)) and view.own_id == old_uuid:
             raise StepError(
@@ -83,10 +81,10 @@ def wait_for_member(
         if not clone.is_complete:
             return progress
         cloned.replace_forgotten(snapshot)
-        if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, credentials):
+        if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, cluster.credentials):
             return missing
         primary, member = _primary_and_member(snapshot.topology, pod)
-        with primary.session(credentials) as connection:
+        with primary.session(cluster.credentials) as connection:
             stale = stale_rows(query(connection, INSTANCES_SQL), member, old_uuid)
         return f"the cluster metadata still lists the old server of {pod} ({', '.join(stale)})" if stale else ""
 
@@ -97,9 +95,7 @@ def wait_for_member(
         "delete the new volume and start over. To give up the clone, delete the pod first."
     )
     return wait_until(
-        kube,
         cluster,
-        credentials,
         unmet,
         what=goal,
         deadline=now() + seconds,

@@ -138,7 +138,7 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
         pod = rules.resolve_member(self.cluster, self.resource.server_count, self.options.member)
         is_preflight = self.planned is None
         seconds = self.seconds + CHECK_SECONDS
-        if not is_preflight and not volume.is_in_service(self.kube, self.cluster, pod, self.claim_uid):
+        if not is_preflight and not volume.is_in_service(self.handle, pod, self.claim_uid):
             return Plan(found=_Found(pod=pod, is_deleted=True), state=self._lock_state(pod), seconds=seconds)
         facts = self._read_facts(pod)
         if is_preflight and survey.is_still_cloning(self.kube, facts, self.credentials):
@@ -164,7 +164,7 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
     def _lock_state(self, pod: str) -> dict[str, Any]:
         state: dict[str, Any] = {"member": pod, "claim_uid": self.claim_uid}
         # Read the lock again, because reap may have finished that rollback during the comparison.
-        if rollback := survey.rollback_waiting_for(self.kube.cluster(self.cluster), pod):
+        if rollback := survey.rollback_waiting_for(self.handle.read(), pod):
             state[SUSPENDED] = rollback.stored()
         return state
 
@@ -189,15 +189,13 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
         else:
             self._check_and_delete(found)
         state = self.held.lock.previous_state
-        primary = None if state.get("donor") else read_topology(self.kube, self.cluster).primary
+        primary = None if state.get("donor") else read_topology(self.handle).primary
         self.donor = primary.pod if primary else str(state.get("donor") or "")
         if self.donor in ("", found.pod):
             raise Temporary(f"{self.cluster} has no primary that {found.pod} could clone.")
         self.topology = result.wait_for_member(
-            self.kube,
-            self.cluster,
+            self.handle,
             found.pod,
-            self.credentials,
             claim_uid=self.claim_uid,
             old_uuid=str(state.get("server_uuid") or ""),
             seconds=self.seconds,
@@ -251,7 +249,7 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
         return [*backup, rebuild] if losses else []
 
     def _read_facts(self, pod: str) -> rules.Facts:
-        return survey.read_facts(self.kube, self.cluster, pod, self.workflow, self.credentials, self.planned)
+        return survey.read_facts(self.handle, pod, self.workflow, self.planned)
 
     def _check_and_delete(self, found: _Found) -> None:
         """Repeat the checks under the lock, because the group may have changed during the slow comparison."""
@@ -275,7 +273,7 @@ class Rebuild(Change[RebuildOptions, RebuildMemberOutputs, _Found]):
         losses = list(rules.losses(facts).values())
         self.held.save({"server_uuid": old_uuid, "losses": losses, "donor": facts.donor, "unsound": facts.unsound})
         self.kube.annotate(CLUSTERS, self.cluster, {unconfigured_annotation(found.pod): REBUILT})
-        volume.delete(self.kube, self.cluster, found.pod, self.claim_uid)
+        volume.delete(self.handle, found.pod, self.claim_uid)
 
 
 @step("rebuild-preflight", "preflight")

@@ -12,6 +12,7 @@ from steps.clients.mysql.held_gtids import ANSWER_SECONDS, held_gtids
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.locks.record import ClusterLock, read_annotation
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.unconfigured import REBUILT, unconfigured_servers
 from steps.cluster.operations.creation.old_volumes import claim_of
@@ -28,9 +29,7 @@ from steps.runbooks.rebuild_member import volume
 from steps.runbooks.rebuild_member.plan import DIVERGENCE, Facts, donors, losses
 
 
-def read_facts(
-    kube: Kube, cluster: str, pod: str, workflow: str, credentials: Credentials, known: GtidSet | None = None
-) -> Facts:
+def read_facts(cluster: ClusterHandle, pod: str, workflow: str, known: GtidSet | None = None) -> Facts:
     """Read the group's state, the member's volume claim and the GTID sets.
 
     Binary logs are not compared here, because that is slow. See :func:`with_comparisons`.
@@ -38,25 +37,27 @@ def read_facts(
     Args:
         known: Transactions that an earlier check found to be errant on the member.
     """
-    claim = volume.find_claim(kube, pod)
-    obstacles = volume.claim_refusals(kube, pod, claim)
-    snapshot = read_cluster(kube, cluster, credentials)
+    claim = volume.find_claim(cluster.kube, pod)
+    obstacles = volume.claim_refusals(cluster.kube, pod, claim)
+    snapshot = read_cluster(cluster)
     topology = snapshot.topology
     silence = "" if pod in topology.views else topology.unreachable.get(pod, "its pod does not exist")
     errant = {}
     if (primary := topology.primary) is not None and primary.pod in topology.views:
         for donor in donors(topology, pod):
             if donor.id != primary.id and donor.pod in topology.views:
-                errant[donor.pod] = missing_on(primary, held_gtids(donor.address, donor.pod, credentials), credentials)
+                errant[donor.pod] = missing_on(
+                    primary, held_gtids(donor.address, donor.pod, cluster.credentials), cluster.credentials
+                )
         if not silence:
             try:
-                held = held_gtids(server_addresses(snapshot.servers)[pod], pod, credentials)
+                held = held_gtids(server_addresses(snapshot.servers)[pod], pod, cluster.credentials)
             except StepError as error:
                 silence = str(error)
             else:
                 # If an earlier check found a transaction to be errant, do not wait for it to reach the primary.
                 known = held & (known or GtidSet())
-                errant[pod] = known | missing_on(primary, held - known, credentials)
+                errant[pod] = known | missing_on(primary, held - known, cluster.credentials)
     return Facts(
         topology=topology,
         pod=pod,
@@ -68,7 +69,7 @@ def read_facts(
         # Keep only the error's first sentence, because the driver appends advice to its timeout message.
         silence=" ".join(silence.split()).partition(". ")[0],
         errant=errant,
-        outage=read_outage(snapshot, credentials),
+        outage=read_outage(snapshot, cluster.credentials),
     )
 
 
@@ -120,7 +121,10 @@ def is_still_cloning(kube: Kube, facts: Facts, credentials: Credentials) -> bool
     if not (is_unfinished and address and facts.donor) or facts.claim_deleted:
         return False
     with suppress(NotFound):  # Without the operator's account, no clone can have started.
-        return read_progress(facts.pod, address, None, operator_login(kube, cluster, credentials)) is not None
+        return (
+            read_progress(facts.pod, address, None, operator_login(ClusterHandle(kube, cluster), credentials))
+            is not None
+        )
     return False
 
 

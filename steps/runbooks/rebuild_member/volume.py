@@ -12,6 +12,7 @@ from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.creation.old_volumes import claim_of
 from steps.core.log import log
 from steps.runbooks.rebuild_member.plan import NAME
@@ -47,16 +48,16 @@ def claim_refusals(kube: Kube, pod: str, claim: Object | None) -> list[str]:
     return reasons
 
 
-def is_in_service(kube: Kube, cluster: str, pod: str, uid: str) -> bool:
+def is_in_service(cluster: ClusterHandle, pod: str, uid: str) -> bool:
     """Return whether the volume claim with the UID `uid` is still in service.
 
     A claim is in service until it is marked for deletion and its pod has stopped using it.
     """
-    claim = old_claim(kube, pod, uid)
-    return claim is not None and (not is_terminating(claim) or _holder(kube, cluster, pod, uid) is not None)
+    claim = old_claim(cluster.kube, pod, uid)
+    return claim is not None and (not is_terminating(claim) or _holder(cluster, pod, uid) is not None)
 
 
-def delete(kube: Kube, cluster: str, pod: str, uid: str) -> None:
+def delete(cluster: ClusterHandle, pod: str, uid: str) -> None:
     """Delete the volume claim with the UID `uid`, and then the pod that uses the claim.
 
     SIGTERM is deferred until both are deleted.
@@ -64,13 +65,13 @@ def delete(kube: Kube, cluster: str, pod: str, uid: str) -> None:
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     try:
         with suppress(NotFound, Conflict):  # Ignore a claim that has already been removed or replaced.
-            kube.delete("persistentvolumeclaims", claim_of(pod), uid=uid)
+            cluster.kube.delete("persistentvolumeclaims", claim_of(pod), uid=uid)
             log("member-claim-deleted", claim=claim_of(pod), uid=uid)
-        if (holder := _holder(kube, cluster, pod, uid)) is not None:
+        if (holder := _holder(cluster, pod, uid)) is not None:
             # Ignore a pod that has already been deleted or replaced.
             # A replacement pod can be left alone, because it cannot mount the deleted volume claim.
             with suppress(NotFound, Conflict):
-                kube.delete("pods", pod, uid=holder["metadata"]["uid"])
+                cluster.kube.delete("pods", pod, uid=holder["metadata"]["uid"])
                 log("member-pod-deleted", pod=pod)
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
@@ -95,15 +96,15 @@ def report_unfinished(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     if not pod.rpartition("-")[2].isdecimal():
         return
     claim = old_claim(kube, pod, uid)
-    if claim is not None and is_terminating(claim) and _holder(kube, cluster, pod, uid) is not None:
+    if claim is not None and is_terminating(claim) and _holder(ClusterHandle(kube, cluster), pod, uid) is not None:
         log("rebuild-unfinished", cluster=cluster, message=unfinished_message(cluster, pod))
 
 
-def _holder(kube: Kube, cluster: str, pod: str, uid: str) -> Object | None:
+def _holder(cluster: ClusterHandle, pod: str, uid: str) -> Object | None:
     """Return the member's pod if it still uses the claim with the UID `uid` and is not terminating, or else None."""
-    found = next((server for server in kube.servers(cluster) if name_of(server) == pod), None)
+    found = next((server for server in cluster.servers() if name_of(server) == pod), None)
     if found is None or is_terminating(found) or not found["spec"].get("nodeName"):
         return None
     # The new claim cannot be created while the old claim exists.
     # If the old volume claim still exists now, the pod that was just read must be using that claim.
-    return found if old_claim(kube, pod, uid) is not None else None
+    return found if old_claim(cluster.kube, pod, uid) is not None else None

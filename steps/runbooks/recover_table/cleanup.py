@@ -18,7 +18,7 @@ from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
-from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.options import RunOptions
 from steps.core.declare import step
 from steps.core.log import log
@@ -37,12 +37,13 @@ def recover_remove(options: RunOptions) -> None:
     """Remove this run's scratch cluster, temporary dump and unfinished copies, and release its cluster lock."""
     cluster, workflow = options.cluster, options.workflow
     kube = client.connect(options.namespace)
+    handle = ClusterHandle(kube, cluster)
     if journal.find(kube, workflow) or kube.find_cluster(scratch_cluster.scratch_name(cluster, workflow)):
-        clean_up(kube, cluster, workflow)
-        cluster_lock.release(kube, cluster, workflow)
+        clean_up(handle, workflow)
+        cluster_lock.release(handle, workflow)
 
 
-def clean_up(kube: Kube, cluster: str, workflow: str, seconds: float = scratch_cluster.REMOVE_SECONDS) -> None:
+def clean_up(cluster: ClusterHandle, workflow: str, seconds: float = scratch_cluster.REMOVE_SECONDS) -> None:
     """Clean up after a recover-table run.
 
     The scratch cluster is removed even if the live cluster or the bucket is unavailable, unless it has the only copy of
@@ -50,22 +51,22 @@ def clean_up(kube: Kube, cluster: str, workflow: str, seconds: float = scratch_c
     """
 
     def primary(name: str) -> Target:
-        credentials = root_credentials(kube, kube.cluster(name))
-        return Target(wait_for_primary(kube, name, credentials, seconds), credentials)
+        handle = ClusterHandle(cluster.kube, name)
+        return Target(wait_for_primary(handle, seconds), handle.credentials)
 
-    scratch = scratch_cluster.scratch_name(cluster, workflow)
-    needs_scratch = had_local_dump(kube, scratch)
+    scratch = scratch_cluster.scratch_name(cluster.name, workflow)
+    needs_scratch = had_local_dump(cluster.kube, scratch)
     try:
         with closing(Bucket.from_environment()) as bucket:
-            dump = TemporaryDump(bucket, kube.namespace, workflow)
+            dump = TemporaryDump(bucket, cluster.namespace, workflow)
             may_have_loaded = needs_scratch or dump.is_complete()
-            if may_have_loaded and kube.find_cluster(cluster):
-                settle(primary(cluster), dump, lambda: primary(scratch))
+            if may_have_loaded and cluster.find():
+                settle(primary(cluster.name), dump, lambda: primary(scratch))
             needs_scratch = False
             dump.delete()
     finally:
         if not needs_scratch:
-            scratch_cluster.remove(kube, scratch, workflow, seconds)
+            scratch_cluster.remove(cluster.kube, scratch, workflow, seconds)
 
 
 def settle(live: Target, dump: TemporaryDump, find_scratch: Callable[[], Target] | None = None) -> None:
@@ -95,4 +96,4 @@ def settle(live: Target, dump: TemporaryDump, find_scratch: Callable[[], Target]
 
 
 def remove_recovery(kube: Kube, cluster: str, lock: ClusterLock) -> None:
-    clean_up(kube, cluster, lock.workflow, seconds=REAP_SECONDS)
+    clean_up(ClusterHandle(kube, cluster), lock.workflow, seconds=REAP_SECONDS)

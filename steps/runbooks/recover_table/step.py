@@ -43,6 +43,7 @@ from steps.cluster.locks import cluster_lock, journal, multi_primary
 from steps.cluster.locks.hold import hold_lock, lock_refusals
 from steps.cluster.model import client
 from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.move_record import require_no_move
 from steps.cluster.model.options import RunOptions, resubmit
 from steps.cluster.model.options import dry_run as dry_run_option
@@ -50,11 +51,11 @@ from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import Approval, ApprovalOutputs, Asks
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import read_restores
-from steps.core.advice import Risk, manual, note_risk, offer
+from steps.core.advice import Risk, manual, offer
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary
 from steps.core.log import log
-from steps.core.outputs import reporting_unchanged
+from steps.core.outputs import OutputsWithRisk, reporting_unchanged
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import poll
 from steps.core.termination import fail_on_sigterm
@@ -127,7 +128,7 @@ class RecoverTableOptions(_SharedOptions):
 
 
 @dataclass(frozen=True)
-class RecoverPreflightOutputs(ApprovalOutputs):
+class RecoverPreflightOutputs(ApprovalOutputs, OutputsWithRisk):
     request: str = parameter("The tables and transactions to recover, encoded for the next step.")
     plan: str = parameter("What the run loads, replays and changes.", is_global=True)
 
@@ -158,10 +159,9 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
     require_no_move(resource)
     if (options.replace or multi_primary.read(resource)) and (reasons := lock_refusals(resource, options.workflow)):
         raise Refused.because(reasons)
-    live = find_primary(kube, options.cluster)
+    live = find_primary(ClusterHandle(kube, options.cluster))
     go = not options.dry_run
     risk = Risk.DATA_LOSS if options.replace else Risk.NONE
-    note_risk(risk)
     with closing(options.location(options.namespace).open(16)) as bucket:
         try:
             recovery = _find_plan(kube, bucket, options, options.backup, target)
@@ -179,7 +179,7 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
         may_grow = "the number of later changes to the rows" if options.replace else ""
         plan = approval.bind(plan, scope, may_grow)
     log("plan-made", plan=plan, dry_run=options.dry_run)
-    return RecoverPreflightOutputs(go, approval.is_needed, request.encode(), plan)
+    return RecoverPreflightOutputs(go, approval.is_needed, request.encode(), plan, risk=risk)
 
 
 def _plan_request(
@@ -214,6 +214,7 @@ def recover_table(options: RecoverTableOptions) -> RecoverTableOutputs:
     planned = Request.decode(options.request)
     accept_unencrypted(options.accept, planned.backup)
     kube = client.connect(options.namespace)
+    handle = ClusterHandle(kube, cluster)
     with (
         closing(options.location(options.namespace).open()) as bucket,
         closing(Bucket.from_environment()) as own,
@@ -222,15 +223,15 @@ def recover_table(options: RecoverTableOptions) -> RecoverTableOutputs:
         read_lease(bucket, planned.backup, workflow, required=False),
     ):
         transfer = _recover_on_scratch(
-            kube, bucket, TemporaryDump(own, kube.namespace, workflow), options, planned, target
+            handle, bucket, TemporaryDump(own, kube.namespace, workflow), options, planned, target
         )
 
         def swap(live: Target) -> RestoreOutputs:
             with ExitStack() as stack:
-                return transfer.swap(live, lambda: stack.enter_context(_locked(kube, cluster, workflow)))
+                return transfer.swap(live, lambda: stack.enter_context(_locked(handle, workflow)))
 
-        restored = on_primary(kube, cluster, swap if options.replace else transfer.to_side_schemas, never_alone)
-        return conclude(find_primary(kube, cluster), transfer, restored, options.replace)
+        restored = on_primary(handle, swap if options.replace else transfer.to_side_schemas, never_alone)
+        return conclude(find_primary(handle), transfer, restored, options.replace)
 
 
 def conclude(live: Target, transfer: Transfer, restored: RestoreOutputs, replace: bool) -> RecoverTableOutputs:
@@ -303,7 +304,7 @@ def _check_request(kube: Kube, options: RecoverTableOptions, request: Request) -
     """Refuse a recovery that this run has already made, or that its approval does not cover."""
     with (
         reporting_unchanged(unless=lambda: journal.find(kube, options.workflow) is not None),
-        find_primary(kube, options.cluster).session() as connection,
+        find_primary(ClusterHandle(kube, options.cluster)).session() as connection,
     ):
         finished = {item.workflow for item in read_restores(connection) if item.phase == "done"}
         if request.label(options.workflow) in finished:
@@ -312,29 +313,29 @@ def _check_request(kube: Kube, options: RecoverTableOptions, request: Request) -
 
 
 def _recover_on_scratch(
-    kube: Kube,
+    cluster: ClusterHandle,
     bucket: Bucket,
     dump: TemporaryDump,
     options: RecoverTableOptions,
     request: Request,
     target: RecoveryTarget,
 ) -> Transfer:
-    cluster, workflow = options.cluster, options.workflow
+    kube, workflow = cluster.kube, options.workflow
     if not (dumped := dump.is_complete()):
         _check_request(kube, options, request)
-    _record(kube, cluster, workflow)
+    _record(cluster, workflow)
     plan = request.applied_to(_find_plan(kube, bucket, options, request.backup, target))
     source = S3Source(bucket, backup_prefix(request.backup))
-    verification = scratch_request(kube, cluster, workflow, plan.backup, source)
+    verification = scratch_request(cluster, workflow, plan.backup, source)
     verification = verification.reading_from(options.location(kube.namespace))
-    name = verification.scratch
+    scratch_cluster = ClusterHandle(kube, verification.scratch)
     if plan.backup.physical:
         provide_server(kube, verification, workflow)
-        with find_primary(kube, name).session() as connection:
+        with find_primary(scratch_cluster).session() as connection:
             backup = read_baseline(connection)
         # A physical backup restores every table, so the changes to all tables are replayed.
         replayed = continuing(plan, backup)
-        in_use = _in_use(find_primary(kube, cluster)) if options.replace and not dumped else ((), ())
+        in_use = _in_use(find_primary(cluster)) if options.replace and not dumped else ((), ())
         request = replaced(plan_tables(replayed, backup, request.patterns, *in_use), id=request.id)
         plan = request.applied_to(replayed)
     else:
@@ -342,40 +343,39 @@ def _recover_on_scratch(
         provide_server(kube, verification, workflow, (source, narrowed(backup, plan.only)))
     if not dumped:
         on_primary(
-            kube,
-            name,
+            scratch_cluster,
             lambda scratch: ScratchRecovery(plan.archive, plan.backup, scratch).replay(replayed),
             never_alone,
         )
-    scratch = find_primary(kube, name)
+    scratch = find_primary(scratch_cluster)
     if not dumped:
-        if had_local_dump(kube, name):
+        if had_local_dump(kube, scratch_cluster.name):
             # A new dump may have other chunks, so the load of the lost one cannot be resumed.
-            drop_unfinished(find_primary(kube, cluster), workflow)
-        dump.write(scratch, cluster, request)
+            drop_unfinished(find_primary(cluster), workflow)
+        dump.write(scratch, cluster.name, request)
         if dump.is_local:
-            kube.annotate(CLUSTERS, name, {LOCAL_DUMP: "true"})
+            kube.annotate(CLUSTERS, scratch_cluster.name, {LOCAL_DUMP: "true"})
     return Transfer(request, plan, backup, scratch, dump)
 
 
-def _record(kube: Kube, cluster: str, workflow: str) -> None:
+def _record(cluster: ClusterHandle, workflow: str) -> None:
     """Record the run in the lock journal, so that the `reap` job can clean up after it. No lock is taken."""
-    journal.add(kube, cluster, cluster_lock.ClusterLock(workflow, NAME, cluster_lock.now()))
+    journal.add(cluster, cluster_lock.ClusterLock(workflow, NAME, cluster_lock.now()))
 
 
 @contextmanager
-def _locked(kube: Kube, cluster: str, workflow: str) -> Iterator[None]:
+def _locked(cluster: ClusterHandle, workflow: str) -> Iterator[None]:
     for _ in poll(LOCK_WAIT_SECONDS, interval=5):
-        if not (reasons := lock_refusals(kube.cluster(cluster), workflow)):
+        if not (reasons := lock_refusals(cluster.read(), workflow)):
             break
         log("condition-unmet", goal=f"{cluster} is not locked", missing=reasons[0])
     try:
-        with hold_lock(kube, cluster, workflow, NAME):
+        with hold_lock(cluster, workflow, NAME):
             yield
     finally:
         # Releasing the lock also removed this run from the lock journal.
         # Add this run to the lock journal again, so that `reap` can clean up after it.
-        _record(kube, cluster, workflow)
+        _record(cluster, workflow)
 
 
 @contextmanager

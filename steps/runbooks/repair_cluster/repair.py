@@ -143,8 +143,8 @@ class Repair:
             return True
         raise StepError(
             f"Could not {action.text}: {self._errors.get(action.pod, 'the change did not last')}. {self._history()} "
-            f"Read the server's log (kubectl logs {action.pod} -c mysql -n {self._surveyor.kube.namespace}), then run "
-            "repair-cluster again."
+            f"Read the server's log (kubectl logs {action.pod} -c mysql -n {self._surveyor.cluster.namespace}), then "
+            "run repair-cluster again."
         )
 
     def _is_due(self, key: object, delay: float) -> bool:
@@ -158,7 +158,7 @@ class Repair:
             raise Refused(f"Refused to go on: {'; '.join(reasons)}. {self._history()}")
         idle = [pod for pod, status in survey.servers.items() if not status.busy]
         locked = [pod for pod in idle if pod == action.pod or action.kind in _AFFECT_GROUP]
-        with actions.excluding_shell(survey, locked, self._surveyor.credentials):
+        with actions.excluding_shell(survey, locked, self._surveyor.cluster.credentials):
             # Survey again, because the operator may have acted before the servers were locked.
             survey, plan = self._look()
             pending = [each for each in plan.actions if not self._is_abandoned(each, plan)]
@@ -191,7 +191,7 @@ class Repair:
         """Record each abandoned rejoin at once, because the run can still fail before its summary."""
         for action in plan.actions:
             if action.kind is Kind.REJOIN and action.pod not in self._stranded and self._is_abandoned(action, plan):
-                record_failed_rejoin(self._surveyor.kube, survey, action.pod)
+                record_failed_rejoin(self._surveyor.cluster.kube, survey, action.pod)
                 self._stranded.add(action.pod)
 
     def _take(self, survey: Survey, action: Action) -> None:
@@ -201,7 +201,7 @@ class Repair:
         if action.kind is Kind.RELEASE:
             self._settle_seconds = NEW_POD_SECONDS
         try:
-            actions.take(self._surveyor.kube, self._surveyor.credentials, survey, action)
+            actions.take(self._surveyor.cluster.kube, self._surveyor.cluster.credentials, survey, action)
         except StepError as error:
             log("repair-action-failed", action=action.kind.value, pod=action.pod, why=str(error))
             self._errors[action.pod] = str(error).rstrip(".")
@@ -210,7 +210,7 @@ class Repair:
 
     def _write(self, survey: Survey, plan: RepairPlan) -> str:
         """Write a row as a client would, and return a description of its route."""
-        kube, cluster = self._surveyor.kube, survey.cluster
+        kube, cluster = self._surveyor.cluster.kube, survey.cluster
         primary = {plan.source: survey.pods[plan.source].address}
         if kube.cluster(cluster).router_count:
             host, port, route = kube.service_address(cluster), ROUTER_RW_PORT, "through the Router"
@@ -218,7 +218,7 @@ class Repair:
             host, port, route = primary[plan.source], SERVER_PORT, "on the primary"
         if (error := survey.servers[plan.source].write_error) in REFUSALS:
             raise Temporary(f"{plan.source} rejects the writes of ordinary accounts with error {error}.")
-        prove_write(host, port, primary, self._surveyor.credentials)
+        prove_write(host, port, primary, self._surveyor.cluster.credentials)
         if not self._was_written:
             log("cluster-writable", primary=plan.source, seconds=round(now() - self._started, 1))
         self._was_written = True
@@ -233,7 +233,7 @@ class Repair:
                 raise VerdictFail(
                     f"{survey.cluster} accepts writes, but {pod} is in the group with other data than {plan.source}."
                 )
-        if enabled := enable_events(self._surveyor.kube, survey.cluster, only_recorded=False):
+        if enabled := enable_events(self._surveyor.cluster, only_recorded=False):
             action = f"enable the scheduled events {join_names(list(map(str, enabled)))}"
             self._held.save({"actions": [*self._saved("actions"), action]})
         failed = [

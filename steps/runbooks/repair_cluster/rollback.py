@@ -3,6 +3,7 @@
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.repair import actions
 from steps.cluster.operations.repair.plan import Action, Kind
 from steps.cluster.operations.repair.survey import Surveyor
@@ -20,7 +21,7 @@ def reset_servers(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     resource = kube.find_cluster(cluster)
     if resource is None or not lock.previous_state.get("actions"):
         return
-    surveyor = Surveyor(kube, cluster, root_credentials(kube, resource))
+    surveyor = Surveyor(ClusterHandle(kube, cluster, root_credentials(kube, resource)))
     for _ in poll(actions.STATEMENT_SECONDS, interval=1):
         survey = surveyor.survey()
         busy = [
@@ -28,7 +29,7 @@ def reset_servers(kube: Kube, cluster: str, lock: ClusterLock) -> None:
         ]
         for pod, status in survey.servers.items():
             if status.leftovers and not status.busy:
-                actions.take(kube, surveyor.credentials, survey, Action(Kind.RESET, pod, ""))
+                actions.take(kube, surveyor.cluster.credentials, survey, Action(Kind.RESET, pod, ""))
                 log("change-undone", what=f"reset {', '.join(status.leftovers)} on {pod}")
         if not busy:
             return

@@ -21,6 +21,7 @@ from steps.cluster.operations.repair.state import Survey
 from steps.cluster.operations.repair.survey import Surveyor
 from steps.cluster.state.events import read_group_events, recorded_events
 from steps.cluster.state.login import Login, find_login
+from steps.cluster.state.topology import read_topology
 from steps.core.advice import Advice, offer_only
 from steps.core.declare import StepOption, option_field, parameter, step
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError
@@ -148,8 +149,7 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
     def login(self) -> Login:
         return find_login(self.kube, with_declared(self.kube, self.resource))
 
-    @cached_property
-    def credentials(self) -> Credentials:
+    def find_credentials(self) -> Credentials:
         return self.login.credentials
 
     def plan(self) -> Plan[_Found]:
@@ -159,7 +159,7 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
         # The archive can only add a refusal that accept=unreachable waives, and the preflight has shown its content.
         skips_archive = request.accept_unreachable and not is_preflight
         archived, archive_note = (None, "") if skips_archive else read_archived(resource)
-        surveyor = Surveyor(self.kube, self.cluster, self.credentials, request.winner, archived)
+        surveyor = Surveyor(self.handle, request.winner, archived)
         for _ in poll(SETTLE_SECONDS, interval=1):
             survey = surveyor.survey()
             plan = make_plan(survey, request)
@@ -184,7 +184,7 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
             details=[self._describe(found, ())] if is_preflight and not refusals else (),
             scope=scope(survey, repairs),
             may_grow="the number of transactions and the list of members to rejoin",
-            state=locks.takeover_state(self.kube, self.cluster, self.workflow),
+            state=locks.takeover_state(self.handle, self.workflow),
             seconds=self.seconds + LOCK_MARGIN_SECONDS,
         )
 
@@ -203,7 +203,7 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
 
     def lock_refusals(self, found: _Found | None = None) -> list[str]:
         is_running = found is not None and found.repairs.is_running
-        return locks.lock_refusals(self.kube, self.cluster, self.workflow, is_running=is_running)
+        return locks.lock_refusals(self.handle, self.workflow, is_running=is_running)
 
     def describe_refusal(self, plan: Plan[_Found]) -> str:
         assert plan.found is not None
@@ -212,14 +212,14 @@ class RepairCluster(Change[RepairOptions, RepairClusterOutputs, _Found]):
 
     def _describe(self, found: _Found, refusals: Sequence[str]) -> str:
         repairs = replace(found.repairs, refusals=tuple(refusals))
-        notes = locks.blocking_runs(self.kube, self.cluster, self.workflow)
+        notes = locks.blocking_runs(self.handle, self.workflow)
         events = [] if refusals else wrapped(self._planned_events(repairs), indent=0)
         return describe_plan(found.survey, repairs, found.archive_note, [*events, *notes])
 
     def _planned_events(self, repairs: RepairPlan) -> str:
         if repairs.is_running:
             with suppress(StepError):
-                topology = self.group.topology()
+                topology = read_topology(self.handle)
                 stopped = read_group_events(topology, self.credentials, recorded_events(self.resource)).stopped
                 return f"Enable these scheduled events: {join_names(list(map(str, stopped)))}." if stopped else ""
         return "If the primary changes, the scheduled events that ran before are enabled on it."

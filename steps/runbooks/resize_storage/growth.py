@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import abandoning_finalizers, is_ready, is_terminating, name_of, why_not_ready
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import DATA_DIRECTORY
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.operations.restarts.down_members import release_stopped
@@ -47,7 +48,7 @@ class Growth:
         results: The last known state of each claim, by name.
     """
 
-    kube: Kube
+    cluster: ClusterHandle
     restarts: Restarts
     size: str
     skipped: Collection[str]
@@ -64,9 +65,9 @@ class Growth:
             if reason := self.restarts.stop_reason():
                 raise VerdictAborted(f"Stopped: {reason}. Kubernetes continues to expand the volumes.")
             try:
-                pods = {name_of(pod): pod for pod in self.kube.servers(self.restarts.cluster)}
+                pods = {name_of(pod): pod for pod in self.cluster.servers()}
                 if 2 * sum(map(is_ready, pods.values())) <= len(pods):
-                    release_stopped(self.kube, pods.values())
+                    release_stopped(self.cluster.kube, pods.values())
                 if not (unfinished := self._read_unfinished(pods)):
                     return
                 started = now()
@@ -84,7 +85,7 @@ class Growth:
 
     def _read_unfinished(self, pods: Mapping[str, Object]) -> list[Claim]:
         unfinished = []
-        for claim in read_claims(self.kube, self.kube.cluster(self.restarts.cluster)):
+        for claim in read_claims(self.cluster.kube, self.cluster.read()):
             if claim.name not in self.skipped and claim.name not in self._verified:
                 is_finished, self.results[claim.name] = self._judge(claim, pods.get(claim.pod))
                 if not is_finished:
@@ -107,7 +108,7 @@ class Growth:
                 return False, f"{state} and requests only {claim.requested}"
             conditions = [f"{kind}: {text}" if text else kind for kind, text in claim.conditions.items()]
             return False, f"{state} ({', '.join(conditions) or 'no volume driver has started to expand it'})"
-        seen = None if pod is None else file_system_size(self.kube, pod)
+        seen = None if pod is None else file_system_size(self.cluster.kube, pod)
         if seen is not None and seen < USABLE_SHARE * bytes_of(self.size):
             return False, f"{state}, but its server sees only {in_gib(seen)}"
         self._verified.add(claim.name)
@@ -122,7 +123,7 @@ class Growth:
         }
         if not self._awaiting_since:
             return ""
-        if (stateful_set := self.kube.find("statefulsets", self.restarts.cluster)) is None:
+        if (stateful_set := self.cluster.kube.find("statefulsets", self.cluster.name)) is None:
             return "the StatefulSet is missing"
         # Without a working group, a restart bypasses the operator. Give the kubelet its time in that case.
         has_ready_server = any(map(is_ready, pods.values()))

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from steps.clients.kube.pods import is_terminating
 from steps.cluster.health.storage import new_volume_advice
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import size_in_spec
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.topology import read_topology
@@ -156,5 +157,5 @@ def replacement_advice(kube: Kube, cluster: Cluster, pods: list[str]) -> list[Ad
     reason = f"A volume that does not grow needs a rebuild of its member ({', '.join(pods)})."
     primary = None
     with suppress(StepError):
-        primary = read_topology(kube, cluster.name).primary if pods else None
+        primary = read_topology(ClusterHandle(kube, cluster.name)).primary if pods else None
     return new_volume_advice(cluster, pods, primary.pod if primary else "", reason)

@@ -9,7 +9,7 @@ from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.pods import backoff_reason, is_ready, is_terminating, name_of
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.locks.hold import HeldLock
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.server_container import last_failure
 from steps.cluster.operations.restarts.down_members import wait_for_members
 from steps.cluster.operations.restarts.restart import RestartEvent, reasons_not_to_restart, restart
@@ -35,8 +35,7 @@ def has_crashed(pod: Object) -> bool:
 class Restarts:
     """The restarts of one run. They are recorded in the lock, so that no server restarts twice."""
 
-    kube: Kube
-    cluster: str
+    cluster: ClusterHandle
     held: HeldLock
     allow_outage: bool
     stop_reason: Callable[[], str]
@@ -54,7 +53,7 @@ class Restarts:
         """Delete the pod of a server that is not in the group. A disruption budget could block its eviction."""
         self._record(DOWN, [pod])
         with suppress(NotFound, Conflict):
-            self.kube.delete("pods", name_of(pod), uid=pod["metadata"]["uid"])
+            self.cluster.kube.delete("pods", name_of(pod), uid=pod["metadata"]["uid"])
             log("down-member-restarted", pod=name_of(pod))
 
     def restart_running(self, pods: Sequence[Object]) -> str:
@@ -68,8 +67,8 @@ class Restarts:
                 "repair does not restart a running server."
             )
         try:
-            credentials = find_login(self.kube, self.kube.cluster(self.cluster)).credentials
-            snapshot = read_settled_cluster(self.kube, self.cluster, credentials, seconds=0)
+            credentials = find_login(self.cluster.kube, self.cluster.read()).credentials
+            snapshot = read_settled_cluster(self.cluster.with_credentials(credentials), seconds=0)
         except StepError as error:
             return str(error).rstrip(".")
         topology, names = snapshot.topology, [name_of(pod) for pod in pods]
@@ -78,7 +77,7 @@ class Restarts:
             self.restart_down(pod)
         reasons = reasons_not_to_restart(snapshot, allow_outage=self.allow_outage)
         if topology.primary and topology.primary.pod in names:
-            reasons += snapshot.cluster_set.switch_refusals(self.cluster)
+            reasons += snapshot.cluster_set.switch_refusals(self.cluster.name)
         if outside or reasons:
             return "; ".join(reasons)
         spared = dict.fromkeys(map(name_of, snapshot.servers), SPARED)
@@ -91,9 +90,7 @@ class Restarts:
 
         workflow = self.held.lock.workflow
         restart(
-            self.kube,
-            self.cluster,
-            credentials,
+            self.cluster.with_credentials(credentials),
             options,
             workflow=workflow,
             on_progress=record,
@@ -103,20 +100,18 @@ class Restarts:
 
     def wait_for_servers(self) -> None:
         """Give the servers time to use their new space. A crashed one is restarted, to skip the kubelet's back-off."""
-        credentials = find_login(self.kube, self.kube.cluster(self.cluster)).credentials
+        credentials = find_login(self.cluster.kube, self.cluster.read()).credentials
 
         def restart_crashed(snapshot: ClusterSnapshot) -> None:
             abort_if_stopped(self.stop_reason)
-            stateful_set = self.kube.get("statefulsets", self.cluster)
+            stateful_set = self.cluster.kube.get("statefulsets", self.cluster.name)
             for pod in filter(has_crashed, snapshot.servers):
                 if not (is_terminating(pod) or self.is_replacement(pod) or is_outdated(pod, stateful_set)):
                     self.restart_down(pod)
 
-        if self.recorded(DOWN) or any(
-            last_failure(pod) and not is_ready(pod) for pod in self.kube.servers(self.cluster)
-        ):
-            wait_for_members(self.kube, self.cluster, credentials, START_SECONDS, restart_crashed)
-        for address in filter(None, server_addresses(self.kube.servers(self.cluster)).values()):
+        if self.recorded(DOWN) or any(last_failure(pod) and not is_ready(pod) for pod in self.cluster.servers()):
+            wait_for_members(self.cluster.with_credentials(credentials), START_SECONDS, restart_crashed)
+        for address in filter(None, server_addresses(self.cluster.servers()).values()):
             # This statement waits behind a write that found the disk full, which MySQL retries once a minute.
             with suppress(StepError), session(address, SERVER_PORT, credentials, read_timeout=70) as connection:
                 query(connection, "SHOW BINARY LOGS")

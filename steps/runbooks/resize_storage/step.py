@@ -23,6 +23,7 @@ from steps.core import advice
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import Incomplete, Refused, StepError, Temporary, TimedOut
 from steps.core.log import log
+from steps.core.outputs import OutputsWithRisk
 from steps.core.polling import poll
 from steps.core.text import wrapped
 from steps.orchestration.frame.change import Change
@@ -66,7 +67,7 @@ class ResizeStorageOptions(shared.RunOptions):
 
 
 @dataclass(frozen=True)
-class ResizeStorageOutputs:
+class ResizeStorageOutputs(OutputsWithRisk):
     summary: str = parameter(
         "The plan of a dry run, or the size of each volume and any remaining work.", is_global=True
     )
@@ -144,7 +145,7 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found]):
         if found.resize.postponed:
             return
         for _ in poll(stateful_set.CONTROLLER_SECONDS, interval=0.2):
-            pods = [pod for pod in self.kube.servers(self.cluster) if not is_terminating(pod)]
+            pods = [pod for pod in self.handle.servers() if not is_terminating(pod)]
             orphans = [name_of(pod) for pod in pods if not Meta(pod).owners]
             if not orphans and (self.kube.get("statefulsets", self.cluster).get("status") or {}).get("updateRevision"):
                 return
@@ -156,11 +157,9 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found]):
     def conclude(self, found: _Found) -> None:
         """Wait for the volumes to grow. A failure leaves nothing to roll back, because a volume cannot shrink."""
         options, postponed = self.options, found.resize.postponed
-        restarts = Restarts(
-            self.kube, self.cluster, self.held, options.allow_outage, self.stop_reason, bool(self.automatic)
-        )
+        restarts = Restarts(self.handle, self.held, options.allow_outage, self.stop_reason, bool(self.automatic))
         skipped = [claim.name for claim, _ in found.resize.fixed]
-        self.growth = Growth(self.kube, restarts, found.size, skipped, options.restart_after_seconds)
+        self.growth = Growth(self.handle, restarts, found.size, skipped, options.restart_after_seconds)
         try:
             self.growth.wait(options.timeout_seconds)
         except TimedOut as error:

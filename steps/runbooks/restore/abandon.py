@@ -13,7 +13,8 @@ from steps.backups.restoring.unfinished import (
 )
 from steps.backups.swap.replace import discard
 from steps.clients.mysql.connection import Connection, query
-from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.client import CLUSTERS
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.restores import recovery as recovery_state
 from steps.cluster.state.restores.scope import read_existing_objects
@@ -23,7 +24,7 @@ from steps.core.log import log
 from steps.orchestration.frame.plan import Plan
 
 
-def abandon_restores(kube: Kube, cluster: str, target: Target, backup: str, *, dry_run: bool) -> str:  # noqa: C901
+def abandon_restores(cluster: ClusterHandle, target: Target, backup: str, *, dry_run: bool) -> str:  # noqa: C901
     """End the unfinished restores of `backup`, or all of them if it is ``latest``. Return a summary.
 
     Staging schemas are dropped, and temporary server settings are reverted.
@@ -32,7 +33,7 @@ def abandon_restores(kube: Kube, cluster: str, target: Target, backup: str, *, d
         Refused: The cluster has unfinished restores, but only of other backups.
         Temporary: A restore is still running.
     """
-    resource = kube.cluster(cluster)
+    resource = cluster.read()
     with target.session() as connection:
         for lock in () if dry_run else (recovery_state.LOCK, LOCK):
             busy = f"A restore is still running on {cluster}. Stop it before you abandon it."
@@ -64,22 +65,22 @@ def abandon_restores(kube: Kube, cluster: str, target: Target, backup: str, *, d
             query(connection, f"DELETE FROM {SCHEMA}.recovery")
     annotations = resource.annotations
     if CLONED_ANNOTATION in annotations and FINISHED_ANNOTATION not in annotations:
-        kube.annotate(CLUSTERS, cluster, {FINISHED_ANNOTATION: "abandoned"})
+        cluster.kube.annotate(CLUSTERS, cluster.name, {FINISHED_ANNOTATION: "abandoned"})
     if ANNOTATION in annotations:
-        kube.annotate(CLUSTERS, cluster, {ANNOTATION: None})
+        cluster.kube.annotate(CLUSTERS, cluster.name, {ANNOTATION: None})
     summary = f"The restore of {names} was abandoned."
     if any(item.partial_data for item in found):
         log("warning-given", message=f"{summary} The next backup will copy the data of {cluster}, which is incomplete.")
     return summary
 
 
-def plan_abandon(kube: Kube, cluster: str, target: Target, backup: str) -> Plan[None]:
+def plan_abandon(cluster: ClusterHandle, target: Target, backup: str) -> Plan[None]:
     """Return what `abandon_restores` would do."""
     with target.session() as connection:
-        found = _selected(connection, kube.cluster(cluster), backup)
+        found = _selected(connection, cluster.read(), backup)
     scope = [f"abandon the restore of {item.backup}" for item in found]
     scope += [f"keep the incomplete data of {item.backup}" for item in found if item.partial_data]
-    return Plan(actions=[abandon_restores(kube, cluster, target, backup, dry_run=True)], scope=scope)
+    return Plan(actions=[abandon_restores(cluster, target, backup, dry_run=True)], scope=scope)
 
 
 def _selected(connection: Connection, resource: Cluster, backup: str) -> list[UnfinishedRestore]:

@@ -15,6 +15,7 @@ from steps.backups.recovery.target import NO_REPLAY, find_plan, parse_target
 from steps.backups.restoring.stored_request import Parameters
 from steps.clients.kube.workflows import arguments_of
 from steps.cluster.model import client, standby_role
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import AWAITS_APPROVAL, Approval
 from steps.core.advice import Risk, offer
@@ -52,9 +53,10 @@ class BackupChoice[Options: BackupSelection]:
         self.recovery: RecoveryPlan | None = None
         self.workflow = os.environ.get("TIPHYS_WORKFLOW", "")
         self.kube = client.connect(options.namespace)
+        self.handle = ClusterHandle(self.kube, self.cluster)
         self.location = options.location(options.namespace)
         self.bucket = self.location.open(connections)
-        self.resource = self.kube.find_cluster(self.cluster)
+        self.resource = self.handle.find()
         self.lineage = find_lineage(
             self.kube, self.bucket, options, self.resource, create=create, is_partial=is_partial
         )
@@ -134,9 +136,8 @@ class BackupChoice[Options: BackupSelection]:
     def found(self) -> request.RestoreRequest:
         """The chosen dump. It is looked up only once, so that the dump that is loaded is the one that was checked."""
         return request.resolve(
-            self.kube,
+            self.handle,
             self.bucket,
-            cluster=self.cluster,
             backup=self.backup,
             from_cluster=self.options.from_cluster,
             schemas=self.options.schemas,

@@ -25,6 +25,7 @@ from steps.clients.kube.api import Object
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.clients.mysql.prepared_xa import announce_prepared
 from steps.cluster.model import client
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import CREATED_BY_ANNOTATION
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.copy import separate_keyring
@@ -48,6 +49,7 @@ def clone_backup(options: NewClusterOptions) -> None:
     """
     cluster, backup = options.cluster, options.backup
     kube, run = client.connect(options.namespace), os.environ.get("TIPHYS_WORKFLOW", "")
+    handle = ClusterHandle(kube, cluster)
     with (
         closing(options.location(options.namespace).open(16)) as bucket,
         fail_on_sigterm(),
@@ -58,7 +60,7 @@ def clone_backup(options: NewClusterOptions) -> None:
         def build() -> tuple[Cluster, Object]:
             new = NewCluster(kube, bucket, cluster, options.requested, options.like, role=options.restore_role)
             wanted, source = new.plan(opened)
-            resource = checked_copy(kube, cluster, source, wanted, 1) if source else plan_cluster(kube, cluster, wanted)
+            resource = checked_copy(handle, source, wanted, 1) if source else plan_cluster(handle, wanted)
             if source and source.name == cluster:
                 # Do not share the keyring, because a source cluster of the same name may run in another namespace.
                 # The new cluster does not need the source cluster's encryption keys to clone the backup.

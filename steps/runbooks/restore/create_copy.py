@@ -8,7 +8,7 @@ from steps.backups.loading.time_zone import defer_time_zone
 from steps.backups.restoring.stored_request import mark_new_cluster
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster.model import client
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.copy import differences
 from steps.cluster.model.spec.creation import create_cluster, plan_cluster
@@ -39,29 +39,30 @@ def create_copy(options: NewClusterOptions) -> None:
         earlier_copy(existing)
         log("cluster-unchanged", cluster=cluster)
         return
+    handle = ClusterHandle(kube, cluster)
     with closing(options.location(options.namespace).open(4)) as bucket:
-        found = request.resolve(
-            kube, bucket, cluster=cluster, backup=options.backup, from_cluster=None, schemas=None, tables=None
-        )
-        source = source_for(kube, options.like, found.source, found.name, cluster=cluster, role=options.restore_role)
-    create(kube, cluster, source, sized_like(source, options.requested), options.start_with)
+        found = request.resolve(handle, bucket, backup=options.backup, from_cluster=None, schemas=None, tables=None)
+        source = source_for(handle, options.like, found.source, found.name, role=options.restore_role)
+    create(handle, source, sized_like(source, options.requested), options.start_with)
 
 
-def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Cluster:
+def create(cluster: ClusterHandle, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Cluster:
     """Create an InnoDBCluster from the source's spec, along with its root Secret. Return the created resource.
 
     Raises:
         Refused: The cluster would be unable to start. Nothing was created.
     """
-    resource = checked_copy(kube, cluster, source, wanted, start_with)
+    resource = checked_copy(cluster, source, wanted, start_with)
     spec = resource["spec"]
     # A time zone in the `mycnf` parameter stays, because deploy-cluster compares that parameter with the spec.
     if "time_zone" not in settings_of(my_cnf(wanted.mycnf)):
         defer_time_zone(resource)
     mark_new_cluster(resource)
-    created = create_cluster(kube, resource)
+    created = create_cluster(cluster.kube, resource)
     uses = [f"{kind} {name}" for kind, name in references(spec, optional=True)]
-    log("cluster-created", cluster=cluster, servers=start_with, routers=wanted.routers, like=source.name, uses=uses)
+    log(
+        "cluster-created", cluster=cluster.name, servers=start_with, routers=wanted.routers, like=source.name, uses=uses
+    )
     if changed := differences(spec, created.spec, depth=2):
         log(
             "warning-given",
@@ -71,9 +72,9 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
     return created
 
 
-def checked_copy(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Cluster:
+def checked_copy(cluster: ClusterHandle, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Cluster:
     """Return the InnoDBCluster to create. Raise Refused if that cluster would be unable to start."""
-    resource = plan_cluster(kube, cluster, wanted, source)
+    resource = plan_cluster(cluster, wanted, source)
     resource["spec"]["instances"] = start_with
     resource["metadata"]["annotations"] = {LIKE_ANNOTATION: source.name, SERVERS_ANNOTATION: str(wanted.servers)}
     return resource

@@ -25,6 +25,7 @@ from steps.backups.restoring.load import check_empty, check_tables, is_older
 from steps.backups.restoring.stored_request import CHOSEN, Parameters, encode
 from steps.backups.restoring.stranded_servers import wait_for_servers
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import size_in_spec
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import options as spec_options
@@ -159,7 +160,7 @@ def _refuse_old_volumes(choice: BackupChoice[FindBackupOptions]) -> None:
     is_source = name == (cluster_of(choice.backup) or choice.options.origin)
     reason = f"The volumes of {name} may have newer data than any backup. This shows how to start it on them."
     cures = [submit("check-cluster", reason, cluster=name)] if is_source else []
-    refuse_old_volumes(choice.kube, name, *cures)
+    refuse_old_volumes(ClusterHandle(choice.kube, name), *cures)
 
 
 def _require_own_backups(choice: BackupChoice[FindBackupOptions], parameters: Parameters) -> None:
@@ -209,13 +210,14 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
         foresee(recovery, plan, recovery.archive.history.administrator, options.invisible_key, options.accept_missing)
     source = None
     unapplied = []
+    handle = ClusterHandle(kube, cluster)
     if not options.like:
         profiles = None if choice.resource else read_profiles(kube, wanted.profile)
         deployment = plain_cluster(plan, cluster, wanted, choice.resource, replay=bool(recovery), profiles=profiles)
     elif choice.resource is not None:
         deployment = resumed_copy(choice.resource, wanted)
     else:
-        source = source_for(kube, options.like, found.source, found.name, cluster=cluster, role=choice.lineage.role)
+        source = source_for(handle, options.like, found.source, found.name, role=choice.lineage.role)
         deployment = new_copy(plan, cluster, wanted, source, replay=bool(recovery))
     if choice.resource is not None:
         _check_cluster_is_empty(choice)
@@ -224,7 +226,7 @@ def _dump_outputs(choice: BackupChoice[FindBackupOptions], wanted: ClusterReques
     else:
         version = _version(plan, options.version)
         given = deployment.overrides or deployment.request.mycnf
-        resource = preview_cluster(kube, cluster, replace(deployment.request, mycnf=given), source)
+        resource = preview_cluster(handle, replace(deployment.request, mycnf=given), source)
         # This call raises Refused if a profile's settings conflict with the backup.
         new_cluster_settings(plan, "", replay=bool(recovery), copied=resource.mycnf)
         if not options.like:
@@ -272,11 +274,12 @@ def _physical_outputs(new: NewCluster, name: str, *, alone: bool, recovery: bool
     # Each server stores a new master key during its clone, and servers that share a keyring file must take turns.
     servers = 1 if alone or backup.recording.encrypted_tablespaces else wanted.servers
     existing = kube.find_cluster(cluster)
-    resource = existing or preview_cluster(kube, cluster, wanted, source)
+    handle = ClusterHandle(kube, cluster)
+    resource = existing or preview_cluster(handle, wanted, source)
     if existing:
         servers = existing.server_count
         if recovery and "initDB" not in existing.spec:
-            wait_for_servers(kube, cluster, root_credentials(kube, existing))
+            wait_for_servers(handle.with_credentials(root_credentials(kube, existing)))
     elif source:
         lacks = list(spec_for(source, cluster)[1])
     else:
@@ -330,7 +333,7 @@ def _check_cluster_is_empty(choice: BackupChoice[FindBackupOptions]) -> None:
     if choice.recovery and not choice.is_read_only and resource.is_initialized:
         # A server that restarted during an earlier binlog replay cannot rejoin the group by itself.
         # Make restarted servers rejoin the group now, or deploy-cluster would time out while it waits for them.
-        wait_for_servers(kube, cluster, root_credentials(kube, resource))
+        wait_for_servers(ClusterHandle(kube, cluster, root_credentials(kube, resource)))
     if target := request.current_primary(kube, resource):
         if choice.recovery and begun_backup(target):
             return

@@ -11,7 +11,7 @@ from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.health.application_logins import judge_logins
 from steps.cluster.health.finding import advice_of
 from steps.cluster.model.application_account import PRIVILEGES
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.application_login import ApplicationLogin, read_logins
 from steps.cluster.state.events import event_names, read_events
 from steps.cluster.state.function_calls import missing_call_warnings
@@ -28,7 +28,7 @@ _GRANTS = "SELECT privilege_type FROM information_schema.schema_privileges WHERE
 
 
 def conclude(
-    kube: Kube, name: str, primary: Target, outputs: RestoreOutputs, *, is_new: bool, has_replayed: bool
+    cluster: ClusterHandle, primary: Target, outputs: RestoreOutputs, *, is_new: bool, has_replayed: bool
 ) -> RestoreOutputs:
     """Set the applications' passwords, offer the advice, and return the outputs with what needs attention.
 
@@ -37,17 +37,17 @@ def conclude(
         has_replayed: Whether binlogs were replayed, which may have changed any account.
     """
     with primary.session() as connection:
-        logins = read_logins(kube, name, connection)
-        created = _application_accounts(kube, name, connection, primary) if is_new else outputs.accounts_created
+        logins = read_logins(cluster, connection)
+        created = _application_accounts(cluster, connection, primary) if is_new else outputs.accounts_created
         restored = [login for login in logins if f"'{login.user}'@'%'" in created]
-        if apply_secrets(kube, connection, logins if has_replayed else restored):
-            logins = read_logins(kube, name, connection)
-        new_secrets = [_secret_advice(connection, name, login) for login in restored if not login.secret]
+        if apply_secrets(cluster.kube, connection, logins if has_replayed else restored):
+            logins = read_logins(cluster, connection)
+        new_secrets = [_secret_advice(connection, cluster.name, login) for login in restored if not login.secret]
         broken_programs = missing_call_warnings(connection)
     for warning in broken_programs:
         log("warning-given", message=warning)
         offer(manual("Install the function on each member, or change its callers.", warning))
-    findings = judge_logins(kube.cluster(name), logins)
+    findings = judge_logins(cluster.read(), logins)
     for finding in findings:
         log("warning-given", message=f"{finding.seen}: {finding.means}.")
     locked_out = [login.secret for login in logins if login.secret and (login.is_rejected or not login.account.host)]
@@ -57,9 +57,9 @@ def conclude(
         accounts_skipped=_shortened(outputs.accounts_skipped),
         rejected_secrets=",".join(locked_out),
     )
-    offer(*advice_of(name, findings), *new_secrets)
-    offer(*_event_advice(kube, name, primary, outputs))
-    offer(*_skipped_advice(outputs), *_drop_advice(kube, name, primary, outputs))
+    offer(*advice_of(cluster.name, findings), *new_secrets)
+    offer(*_event_advice(cluster, primary, outputs))
+    offer(*_skipped_advice(outputs), *_drop_advice(cluster, primary, outputs))
     return outputs
 
 
@@ -67,8 +67,8 @@ def _shortened(accounts: str) -> str:
     return join_names(accounts.split(", "), MOST_NAMES)
 
 
-def _application_accounts(kube: Kube, name: str, connection: Connection, primary: Target) -> str:
-    own = names_in_secrets(kube, name)
+def _application_accounts(cluster: ClusterHandle, connection: Connection, primary: Target) -> str:
+    own = names_in_secrets(cluster)
     rows = query(connection, "SELECT CAST(user AS CHAR), CAST(host AS CHAR) FROM mysql.user ORDER BY 1, 2")
     administrators = ("root", primary.credentials.user)
     return ", ".join(
@@ -103,24 +103,24 @@ def _skipped_advice(outputs: RestoreOutputs) -> list[Advice]:
     return [manual("Create the ones that you need. Their definitions are in the backup's file @.users.sql.", reason)]
 
 
-def _pods_at(kube: Kube, cluster: str, primary: Target) -> list[str]:
-    return [pod for pod, address in server_addresses(kube.servers(cluster)).items() if address == primary.host]
+def _pods_at(cluster: ClusterHandle, primary: Target) -> list[str]:
+    return [pod for pod, address in server_addresses(cluster.servers()).items() if address == primary.host]
 
 
-def _event_advice(kube: Kube, cluster: str, primary: Target, outputs: RestoreOutputs) -> list[Advice]:
+def _event_advice(cluster: ClusterHandle, primary: Target, outputs: RestoreOutputs) -> list[Advice]:
     if not outputs.disabled_events or given_role(AUTO) is RestoreRole.STANDBY:
         return []
     with primary.session() as connection:
         events = [event for event in read_events(connection) if f",{event}," in f",{outputs.disabled_events},"]
-    if not (events and (pods := _pods_at(kube, cluster, primary))):
+    if not (events and (pods := _pods_at(cluster, primary))):
         return []
-    command = sql_command(kube.namespace, pods[0], "; ".join(event.statement("ENABLE") for event in events))
+    command = sql_command(cluster.namespace, pods[0], "; ".join(event.statement("ENABLE") for event in events))
     reason = f"These events do not run in {cluster}: {event_names(events)}. They may change or delete restored rows."
     return [manual(f"To let them run, enable them on the primary:\n{command}", reason, Risk.DATA_LOSS)]
 
 
-def _drop_advice(kube: Kube, cluster: str, primary: Target, outputs: RestoreOutputs) -> list[Advice]:
-    pods = _pods_at(kube, cluster, primary)
+def _drop_advice(cluster: ClusterHandle, primary: Target, outputs: RestoreOutputs) -> list[Advice]:
+    pods = _pods_at(cluster, primary)
     with primary.session() as connection:
         # A name can contain a comma, so the output cannot be split.
         own = sorted(name for name in read_existing_objects(connection).schemas if f",{name}," in f",{outputs.aside},")
@@ -128,7 +128,7 @@ def _drop_advice(kube: Kube, cluster: str, primary: Target, outputs: RestoreOutp
         return []
     # The old tables of one schema can refer to those of another.
     statements = ["SET foreign_key_checks = 0", *(f"DROP SCHEMA {quoted(name)}" for name in own)]
-    command = sql_command(kube.namespace, pods[0], "; ".join(statements))
+    command = sql_command(cluster.namespace, pods[0], "; ".join(statements))
     reason = (
         f"The replaced tables are in {join_names(own)}, where they use space and are backed up. They hold the only "
         "copy of any rows that were written after the backup; see the output old-rows."

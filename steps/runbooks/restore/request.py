@@ -24,6 +24,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectNotFound
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.restores.scope import parse_tables
 from steps.cluster.state.topology import read_topology
@@ -130,7 +131,7 @@ def current_primary(kube: Kube, resource: Cluster | None) -> Target | None:
     if resource is None:
         return None
     credentials = root_credentials(kube, resource)
-    topology = read_topology(kube, name_of(resource), credentials=credentials)
+    topology = read_topology(ClusterHandle(kube, name_of(resource), credentials))
     if topology.primary is None or not topology.primary.address:
         return None
     others = tuple(member.address for member in topology.secondaries if member.address)
@@ -150,10 +151,9 @@ def first_choice(target: Target | None, resource: Cluster, parameters: Parameter
 
 
 def resolve(
-    kube: Kube,
+    cluster: ClusterHandle,
     bucket: Bucket,
     *,
-    cluster: str,
     backup: str,
     from_cluster: str | None,
     schemas: str | None,
@@ -168,9 +168,11 @@ def resolve(
     """
     chosen = parse_tables(split_patterns(tables))
     if is_foreign(backup):
-        source = find_foreign(kube, bucket, backup)
+        source = find_foreign(cluster.kube, bucket, backup)
     else:
-        source = find_backup(bucket, backup, from_cluster or cluster, from_namespace or kube.namespace, intact=True)
+        source = find_backup(
+            bucket, backup, from_cluster or cluster.name, from_namespace or cluster.namespace, intact=True
+        )
     folder = source.prefix.rstrip("/").rpartition("/")[2]
     ours = source.place == S3Source(bucket, backup_prefix(folder)).place
     if ours and is_foreign(backup):

@@ -12,6 +12,7 @@ from steps.backups.restoring.load import RestoreOutputs
 from steps.clients.mysql.connection import Connection, query
 from steps.core.declare import parameter
 from steps.core.log import log
+from steps.core.outputs import OutputsWithRisk
 from steps.core.text import counted
 
 _DESTINATIONS = {
@@ -23,7 +24,7 @@ _DESTINATIONS = {
 
 
 @dataclass(frozen=True)
-class RestoreResult(RestoreOutputs):
+class RestoreResult(RestoreOutputs, OutputsWithRisk):
     """The outputs of the step. `RestoreOutputs` is also stored in the cluster, so its fields cannot change."""
 
     summary: str = parameter("The verdict, and what was restored.", is_global=True, default="")

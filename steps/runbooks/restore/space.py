@@ -47,7 +47,7 @@ def check_space(choice: BackupChoice[Any], target: Target) -> list[str]:
     needed = _EXPANSION * plan.data_bytes
     # Tables can be much smaller than their rows as text, and tables and file systems can be compressed as well.
     least = sum(files[chunk.file] for chunk in plan.chunks) // 2
-    pods = choice.kube.servers(choice.cluster)
+    pods = choice.handle.servers()
     servers = read_servers(server_addresses(pods), target.credentials, 5)
     warnings = []
     for volume in read_volumes(choice.kube, pods, servers):
@@ -61,7 +61,9 @@ def check_space(choice: BackupChoice[Any], target: Target) -> list[str]:
             if volume.disk_bytes and volume.disk_bytes - volume.used_bytes < least:
                 raise Refused(f"{reason} Nothing was loaded. Run resize-storage, and restore again.", advice=[advice])
             warnings.append(f"{reason} Run resize-storage with storage={advice.parameters['storage']}.")
-    indexes = DeferredIndexes(plan, sort_room=lambda: read_sort_room(choice.kube, choice.cluster, target.credentials))
+    indexes = DeferredIndexes(
+        plan, sort_room=lambda: read_sort_room(choice.handle.with_credentials(target.credentials))
+    )
     if slow := [table.name for table in plan.tables if indexes.lacks_room(table)]:
         warnings.append(f"tmpdir may be too small to sort the indexes of {join_names(slow)}, which slows the load.")
     return warnings

@@ -41,11 +41,11 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.cluster.model.move_record import require_no_move
 from steps.cluster.operations.join_guard_event import update_guard_events
 from steps.cluster.state.primary import primary_session
-from steps.core.advice import note_risk
 from steps.core.declare import option_field, step
 from steps.core.documents import lookup
 from steps.core.errors import BadParameters, Incomplete, Refused, StepError, Temporary
@@ -127,7 +127,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
 
     def require_cluster(self) -> None:
         try:
-            self.kube.cluster(self.cluster)
+            self.handle.read()
         except BadParameters as error:
             # The role is decided anew, because only a new cluster can be a successor.
             values = {**self.new_cluster_arguments(), **self.parameters, "role": None, "create": True}
@@ -135,7 +135,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             raise BadParameters(f"To restore into a new cluster, set create=true. {error}", advice=[create]) from error
 
     def primary(self) -> Target:
-        return find_primary(self.kube, self.cluster)
+        return find_primary(self.handle)
 
     def primary_to_inspect(self) -> Target | None:
         """Return the primary, if there is one. A read-only run does not wait, because that may change servers."""
@@ -169,7 +169,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         """Check the restore and describe it. With `create`, find-backup has already checked the new cluster."""
         target = self.primary_to_inspect()
         if target is None and not self.create:
-            self.kube.cluster(self.cluster)  # Raises an error if the cluster does not exist.
+            self.handle.read()  # Raises an error if the cluster does not exist.
             if not self.asks:
                 raise Temporary(f"{self.cluster} has no primary. Run check-cluster.")
             # Ask nevertheless, because only the approved run may release servers that an interrupted replay has left.
@@ -177,22 +177,21 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             warning = f"{self.cluster} has no primary. The approval covers nothing to replace, remove or abandon."
             return replace(plan, actions=[*plan.actions, warning])
         if target and self.options.abandon:
-            return plan_abandon(self.kube, self.cluster, target, self.backup)
+            return plan_abandon(self.handle, target, self.backup)
         return plan_restore(self, target)
 
     def preview(self) -> RestoreResult:
         """Return the outputs of a dry run, or of a run that asks for approval."""
         online = lookup(self.resource, "status", "cluster", "onlineInstances") or 0
         plan = self.plan()
-        note_risk(plan.risk)
-        outputs = replace(_without_data(self.backup, self.show(plan)), members_online=int(online))
+        outputs = replace(_without_data(self.backup, self.show(plan)), members_online=int(online), risk=plan.risk)
         if not self.options.abandon:
             with suppress(NotADump):
                 return replace(outputs, backup=self.found.name, left_out=self.found.left_out)
         return outputs
 
     def abandon(self) -> RestoreResult:
-        summary = abandon_restores(self.kube, self.cluster, self.primary(), self.backup, dry_run=False)
+        summary = abandon_restores(self.handle, self.primary(), self.backup, dry_run=False)
         return replace(_without_data(self.backup, summary), summary=summary)
 
     def apply(self) -> RestoreResult:
@@ -232,10 +231,8 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         if self._is_scratch:
             return with_summary(outputs, "")
         if self.create:
-            update_guard_events(self.kube, self.cluster)
-        outputs = conclude(
-            self.kube, self.cluster, self.primary(), outputs, is_new=self.create, has_replayed=has_replayed
-        )
+            update_guard_events(self.handle)
+        outputs = conclude(self.handle, self.primary(), outputs, is_new=self.create, has_replayed=has_replayed)
         return self._result(outputs)
 
     def _result(self, outputs: RestoreOutputs) -> RestoreResult:
@@ -290,9 +287,9 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
     def _alone_check(self) -> IsAlone:
         """The new cluster's own backups are in the installation's bucket, which may be the one that was lost."""
         if not self.location.parameters:
-            return LoneServer(self.kube, self.cluster, self.bucket).is_alone
+            return LoneServer(self.handle, self.bucket).is_alone
         with suppress(StepError), short_time_limits(), closing(Bucket.from_environment()) as own:
-            return LoneServer(self.kube, self.cluster, own).is_alone
+            return LoneServer(self.handle, own).is_alone
         return never_alone
 
     def _load(self, is_alone: IsAlone) -> RestoreOutputs:
@@ -316,7 +313,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         # Protect a Tiphys backup from pruning with a lease. Other tools' dumps are never pruned and need none.
         with self.lease(self.bucket, found.name, self.workflow) if found.ours else nullcontext():
             outputs = on_primary(
-                self.kube, self.cluster, lambda target: work(target, plan=self.dump), is_alone, foreign=not found.ours
+                self.handle, lambda target: work(target, plan=self.dump), is_alone, foreign=not found.ours
             )
         return replace(outputs, left_out=found.left_out)
 
@@ -344,15 +341,15 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             live_settings=live_settings(self.kube, local) if local else None,
         )
         with fail_on_sigterm(), self.lease(self.bucket, self.backup, self.workflow):
-            outputs = on_primary(self.kube, self.cluster, work, is_alone)
-        clean_up_servers(self.kube, self.cluster, self.primary())
+            outputs = on_primary(self.handle, work, is_alone)
+        clean_up_servers(self.handle, self.primary())
         return outputs
 
     def _complete_cluster(self, outputs: RestoreOutputs, servers: int) -> RestoreOutputs:
         """Add a new cluster's remaining servers."""
         if outputs.members_online < servers:
             started = time.monotonic()
-            online = grow(self.kube, self.cluster, self.primary(), servers)
+            online = grow(self.handle, self.primary(), servers)
             applied = round(outputs.seconds_applied + time.monotonic() - started, 3)
             outputs = replace(outputs, members_online=online, seconds_applied=applied)
         if servers > 1:
@@ -423,7 +420,7 @@ def _read(kube: Kube, plan: RecoveryPlan) -> dict[str, LiveValue]:
     try:
         if (resource := kube.find_cluster(cluster)) is None:
             return {}
-        with primary_session(kube, cluster, root_credentials(kube, resource)) as connection:
+        with primary_session(ClusterHandle(kube, cluster, root_credentials(kube, resource))) as connection:
             current = {name: query(connection, _SET_TIME, [name])[0] for name in RESTRICTIVE}
     except StepError as error:
         log("warning-given", message=f"Could not read the settings that {cluster} changed after the backup: {error}")

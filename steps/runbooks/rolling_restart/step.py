@@ -135,9 +135,7 @@ class RollingRestart(MeasuredChange[RollingRestartOptions, RollingRestartOutputs
     def apply(self, found: _Found) -> None:
         try:
             restart(
-                self.kube,
-                self.cluster,
-                self.credentials,
+                self.handle,
                 found.restart_options,
                 workflow=self.workflow,
                 on_progress=self.record,

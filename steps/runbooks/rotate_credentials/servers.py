@@ -10,6 +10,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials,
 from steps.clients.mysql.password_hash import hash_like, matches
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import credentials_for
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.operator.accounts import pods_with_accounts
 from steps.cluster.state.primary import primary_session
@@ -38,7 +39,7 @@ class Servers:
     """
 
     def __init__(self, kube: Kube, cluster: Cluster, seconds: float) -> None:
-        self._kube, self._cluster, self.seconds = kube, cluster, seconds
+        self._cluster, self.seconds = ClusterHandle(kube, cluster.name), seconds
         self._previous_login: Credentials | None = None
         self._present: set[str] | None = None
         accepted = []
@@ -54,12 +55,12 @@ class Servers:
         self.login = next(iter(accepted), self.login)
 
     def addresses(self) -> dict[str, str]:
-        found = server_addresses(pods_with_accounts(self._kube, self._cluster.name))
+        found = server_addresses(pods_with_accounts(self._cluster))
         return found if self._present is None else {pod: found.get(pod, "") for pod in sorted(self._present)}
 
     def skip_absent(self, topology: Topology) -> list[str]:
         """From now on use only the ONLINE members and the ready read replicas. Return the other servers."""
-        pods = pods_with_accounts(self._kube, self._cluster.name)
+        pods = pods_with_accounts(self._cluster)
         members = {*topology.views, *topology.unreachable}
         self._present = {name_of(pod) for pod in pods if is_ready(pod)} - members
         self._present |= topology.online_pods & set(topology.views)
@@ -95,7 +96,7 @@ class Servers:
 
     def discard_old(self, user: str) -> None:
         """Discard the secondary password of all of a user's hosts."""
-        with primary_session(self._kube, self._cluster.name, self.login) as connection:
+        with primary_session(self._cluster.with_credentials(self.login)) as connection:
             accounts = [(user, each.host) for each in _read(connection, user) if each.old]
             _alter(connection, "%s@%s DISCARD OLD PASSWORD", accounts)
         self._wait(user, lambda account: not account.old)
@@ -108,7 +109,7 @@ class Servers:
                 pass
 
     def _set(self, user: str, password: str, retain: str) -> None:
-        with primary_session(self._kube, self._cluster.name, self.login) as connection:
+        with primary_session(self._cluster.with_credentials(self.login)) as connection:
             outdated = [each for each in _read(connection, user) if not matches(each.current, password)]
             accounts = [(user, each.host, each.plugin, hash_like(each.current, password)) for each in outdated]
             _alter(connection, f"%s@%s IDENTIFIED WITH %s AS %s{retain}", accounts)

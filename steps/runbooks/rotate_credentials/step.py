@@ -12,6 +12,7 @@ from steps.cluster.health.secret_advice import APPLICATION, discard_advice, rota
 from steps.cluster.model import options as shared
 from steps.cluster.model.application_account import read_accounts
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import new_password
 from steps.cluster.operations.creation.old_volumes import kept_claims
@@ -123,8 +124,8 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
         servers = self.servers
         if self.interrupted and OPERATOR in accounts and options.trust != SECRET:
             goal, deadline = "all members are ONLINE", now() + options.timeout_seconds
-            wait_until(self.kube, self.cluster, servers.login, _members_missing, what=goal, deadline=deadline)
-        snapshot = read_settled_cluster(self.kube, self.cluster, servers.login)
+            wait_until(self.handle.with_credentials(servers.login), _members_missing, what=goal, deadline=deadline)
+        snapshot = read_settled_cluster(self.handle.with_credentials(servers.login))
         reasons = _cluster_refusals(snapshot)
         if reasons or self.lock_refusals():  # Another run may be changing the accounts.
             return Plan(refusals=reasons)
@@ -246,7 +247,7 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
         is_in_sync = rotation.is_in_sync or not self.options.discard_old
         if secret.account == ROUTER:
             if "routers" not in self.held.lock.previous_state:
-                self.held.save({"routers": [pod["metadata"]["uid"] for pod in self.kube.routers(self.cluster)]})
+                self.held.save({"routers": [pod["metadata"]["uid"] for pod in self.handle.routers()]})
             outdated = self.held.lock.previous_state["routers"]
             restart_routers(self.kube, self.resource, outdated, self.servers.login, self.servers.seconds)
         elif secret.account == OPERATOR or not self.options.discard_old:
@@ -337,7 +338,7 @@ def _survey(
         if own != hosts[primary]
     ]
     if account.startswith(APPLICATION):
-        with primary_session(kube, cluster.name, servers.login) as connection:
+        with primary_session(ClusterHandle(kube, cluster.name, servers.login)) as connection:
             differences += [
                 f"the Secret of {secret.user} is {each.secret}; rotate that one"
                 if each.secret
@@ -364,7 +365,7 @@ def _clusters_without(kube: Kube, cluster: Cluster, user: str, password: str) ->
     def has_password(other: Cluster) -> bool:
         try:
             servers = Servers(kube, other, seconds=0)
-            servers.skip_absent(topology := read_topology(kube, other.name, credentials=servers.login))
+            servers.skip_absent(topology := read_topology(ClusterHandle(kube, other.name, servers.login)))
             stored = servers.read(user)
         except StepError as error:
             log("warning-given", message=f"Cannot read the accounts of {other.name}: {error}")

@@ -11,11 +11,11 @@ import click
 
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import is_ready, name_of
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.hold import interrupted_run
 from steps.cluster.model import options as shared
 from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import is_claim_of
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import gitops
@@ -31,11 +31,12 @@ from steps.cluster.operations.switching.candidates import ranked_pods, unready_m
 from steps.cluster.operations.switching.pending import pending_action
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.topology import Member
-from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster, wait_until
+from steps.cluster.state.waiting import ClusterSnapshot, read_cluster, read_settled_cluster, wait_until
 from steps.core.advice import Risk
 from steps.core.declare import TargetOptions, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
 from steps.core.log import log
+from steps.core.outputs import OutputsWithRisk
 from steps.core.parameters import OBJECT_NAME
 from steps.core.polling import now
 from steps.orchestration.frame.change import Change
@@ -90,7 +91,7 @@ class ScaleClusterOptions(TargetOptions):
 
 
 @dataclass(frozen=True)
-class ScaleClusterOutputs:
+class ScaleClusterOutputs(OutputsWithRisk):
     servers_before: int = parameter("Number of servers before scaling.", is_global=True)
     servers_after: int = parameter("Number of servers after scaling.", is_global=True)
     routers_before: int = parameter("Number of Routers before scaling.", is_global=True)
@@ -173,12 +174,12 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
                     self._move_primary(action.pod)
                     continue
                 with self._advising(action):
-                    apply_action(self.kube, self.cluster, self.credentials, action, self.seconds, self.stall_seconds)
+                    apply_action(self.handle, action, self.seconds, self.stall_seconds)
                 with self.history_store.updating() as history:
                     history.actions.append(str(action))
         except BaseException:
-            if not self.can_resume and not pending_action(self.kube, self.cluster):
-                cluster_lock.try_to_release(self.kube, self.cluster, self.workflow)
+            if not self.can_resume and not pending_action(self.handle):
+                cluster_lock.try_to_release(self.handle, self.workflow)
             raise
 
     def verify(self, found: _Found) -> None:
@@ -187,7 +188,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
     def outputs(self, summary: str, found: _Found | None) -> ScaleClusterOutputs:
         assert found is not None
         before = self.snapshot
-        after = before if summary else self.group.snapshot()
+        after = before if summary else read_cluster(self.handle)
         return ScaleClusterOutputs(
             servers_before=before.cluster.server_count,
             servers_after=after.cluster.server_count,
@@ -200,7 +201,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
 
     def _advising(self, action: Action) -> AbstractContextManager[None]:
         if action.kind in ("add-server", "configure-server"):
-            return advising_completion(self.kube, self.cluster, self.credentials, self.options.servers)
+            return advising_completion(self.handle, self.options.servers)
         return nullcontext()
 
     def _current_size(self, snapshot: ClusterSnapshot, servers: int | None) -> CurrentSize:
@@ -254,12 +255,12 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
         return unready_refusals(unready) if len(unready) == len(successors) else []
 
     def _move_primary(self, pod: str) -> None:
-        current = self._current_size(self.group.snapshot(), self.options.servers)
+        current = self._current_size(read_cluster(self.handle), self.options.servers)
         others = ranked_pods(self._successors(current), current.weights, current.queued)
         rules = self.switch_rules()
         seconds = min(rules.wait_seconds, self.seconds)
         rules = replace(rules, wait_seconds=seconds, workflow=self.workflow)
-        move_primary(self.kube, self.cluster, pod, self.credentials, rules=rules, alternatives=others)
+        move_primary(self.handle, pod, rules=rules, alternatives=others)
 
     def _secure_data(self, action: Action) -> None:
         """Wait until the other members have applied the transactions of the server to remove, and record the result.
@@ -268,7 +269,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
         """
         kube, cluster, credentials = self.kube, self.cluster, self.credentials
         pod, delete_claims = action.pod, self.options.delete_claims
-        settled = read_settled_cluster(kube, cluster, credentials)
+        settled = read_settled_cluster(self.handle)
         data = removal.check(settled, [pod], credentials, delete_claims)
         if data.refusals or (delete_claims and pod not in data.held):
             reasons = "; ".join(data.refusals) or "the group has lost its quorum; run check-cluster"
@@ -276,9 +277,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
         uid = None
         if pod in data.held:
             wait_until(
-                kube,
-                cluster,
-                credentials,
+                self.handle,
                 lambda snapshot: removal.lagging(snapshot.topology, pod, data.held[pod], credentials),
                 what=f"{cluster}: the other members have the data of {pod}",
                 deadline=now() + self.seconds,
@@ -292,7 +291,7 @@ class ScaleCluster(Change[ScaleClusterOptions, ScaleClusterOutputs, _Found]):
 
     def _check_again(self, action: Action) -> None:
         """Repeat the safety checks before a server is removed, because the group may have changed since planning."""
-        snapshot = read_settled_cluster(self.kube, self.cluster, self.credentials)
+        snapshot = read_settled_cluster(self.handle)
         current = self._current_size(snapshot, action.count)
         new_plan = plan(current, action.count, None, allow_outage=self.options.allow_outage)
         if refusals := [*snapshot.pending.reasons(), *new_plan.refusals]:
@@ -340,9 +339,7 @@ def _claim_uids(kube: Kube) -> dict[str, str]:
     return {name_of(claim): str(claim["metadata"]["uid"]) for claim in kube.all("persistentvolumeclaims")}
 
 
-def apply_action(
-    kube: Kube, cluster: str, credentials: Credentials, action: Action, timeout: float, stall_seconds: float
-) -> None:
+def apply_action(cluster: ClusterHandle, action: Action, timeout: float, stall_seconds: float) -> None:
     """Apply one action of a plan and wait for it. Raise TimedOut after `timeout`, unless `stall_seconds` extends it."""
     deadline = now() + timeout
 
@@ -352,9 +349,7 @@ def apply_action(
             return unmet(snapshot)
 
         return wait_until(
-            kube,
             cluster,
-            credentials,
             unmet_unless_reverted,
             what=goal,
             deadline=deadline,
@@ -364,45 +359,43 @@ def apply_action(
 
     match action.kind:
         case "set-routers":
-            kube.patch_cluster(cluster, {"spec": {"router": {"instances": action.count}}})
+            cluster.patch({"spec": {"router": {"instances": action.count}}})
             goal = f"{cluster}: {action.count} Routers ready"
             wait(lambda snapshot: _routers_unmet(snapshot, action.count), goal)
         case "add-server":
-            kube.annotate(CLUSTERS, cluster, {removal.checked_annotation(action.pod): None})
-            kube.patch_cluster(cluster, growth_patch(kube.cluster(cluster), action.count))
-            _complete_server(kube, cluster, credentials, action, wait)
+            cluster.kube.annotate(CLUSTERS, cluster.name, {removal.checked_annotation(action.pod): None})
+            cluster.patch(growth_patch(cluster.read(), action.count))
+            _complete_server(cluster, action, wait)
         case "configure-server":
-            _complete_server(kube, cluster, credentials, action, wait)
+            _complete_server(cluster, action, wait)
         case "move-primary":
-            move_primary(kube, cluster, action.pod, credentials)
+            move_primary(cluster, action.pod)
         case "remove-server":
-            kube.patch_cluster(cluster, {"spec": {"instances": action.count}})
+            cluster.patch({"spec": {"instances": action.count}})
             goal = f"{cluster}: server {action.pod} removed"
             wait(lambda snapshot: _removal_unmet(snapshot, action.pod, action.count), goal)
-            kube.annotate(CLUSTERS, cluster, {unconfigured_annotation(action.pod): None})
+            cluster.kube.annotate(CLUSTERS, cluster.name, {unconfigured_annotation(action.pod): None})
         case "delete-claim":
             try:
-                kube.delete("persistentvolumeclaims", action.pod)
+                cluster.kube.delete("persistentvolumeclaims", action.pod)
             except NotFound:
                 log("claim-not-found", claim=action.pod)
-            kube.annotate(CLUSTERS, cluster, {removal.checked_annotation(action.pod): None})
+            cluster.kube.annotate(CLUSTERS, cluster.name, {removal.checked_annotation(action.pod): None})
             # Deletion is asynchronous. The claim remains until the pod that uses it has been deleted.
             goal = f"{cluster}: claim {action.pod} deleted"
-            wait_until(
-                kube, cluster, credentials, lambda _: _claim_unmet(kube, action.pod), what=goal, deadline=deadline
-            )
+            wait_until(cluster, lambda _: _claim_unmet(cluster.kube, action.pod), what=goal, deadline=deadline)
 
 
-def _complete_server(kube: Kube, cluster: str, credentials: Credentials, action: Action, wait: _Wait) -> None:
+def _complete_server(cluster: ClusterHandle, action: Action, wait: _Wait) -> None:
     """Wait until a recorded server has joined, and configure it."""
-    joining = JoiningServers(kube, kube.cluster(cluster), credentials, action.count)
+    joining = JoiningServers(cluster.kube, cluster.read(), cluster.credentials, action.count)
 
     def unmet(snapshot: ClusterSnapshot) -> str:
         missing = _join_unmet(snapshot, action.pod)
         return "; ".join(filter(None, [joining.assist(snapshot), missing])) if missing else ""
 
     joined = wait(unmet, f"{cluster}: server {action.pod} ONLINE")
-    configure_server(kube, joined.topology, action.pod, credentials)
+    configure_server(cluster.kube, joined.topology, action.pod, cluster.credentials)
 
 
 def _require_count(snapshot: ClusterSnapshot, action: Action) -> None:

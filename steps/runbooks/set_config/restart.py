@@ -6,9 +6,9 @@ from collections.abc import Callable, Collection, Mapping
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready, name_of
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks.hold import expiry_time
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.server_container import INIT_CONTAINER, SERVER_CONTAINER, crash_count
 from steps.cluster.operations.restarts.down_members import delete_broken
 from steps.cluster.operations.restarts.restart import MemberNotRejoined, RestartEvent, restart
@@ -34,9 +34,7 @@ _ERROR = re.compile(r"^\S+ \d+ \[ERROR\] (?:\[[^]]*\] )*(?P<text>.*)$", re.MULTI
 
 
 def roll(
-    kube: Kube,
-    cluster: str,
-    credentials: Credentials,
+    cluster: ClusterHandle,
     pods: Collection[str],
     identities: Mapping[str, str],
     *,
@@ -62,7 +60,7 @@ def roll(
         VerdictAborted: `stop_reason` returned a reason.
     """
     restarted: list[str] = []
-    crashes = _CrashWatcher(kube, cluster, identities)
+    crashes = _CrashWatcher(cluster, identities)
 
     def on_progress(progress: RestartEvent) -> None:
         progress.write_log()
@@ -70,13 +68,11 @@ def roll(
             verify(progress.pod)
             restarted.append(progress.pod)
 
-    original = {name_of(pod): SPARED for pod in kube.servers(cluster)} | {pod: identities[pod] for pod in pods}
+    original = {name_of(pod): SPARED for pod in cluster.servers()} | {pod: identities[pod] for pod in pods}
     options = RestartOptions(method=Method.POD, member_seconds=seconds, original_identities=original, allow_outage=True)
     try:
         restart(
-            kube,
             cluster,
-            credentials,
             options,
             workflow=workflow,
             on_progress=on_progress,
@@ -87,7 +83,7 @@ def roll(
             raise SettingRejected(crashes.pod, crashes.why) from error
         raise
     except MemberNotRejoined as error:
-        raise SettingRejected(error.pod, f"{error}{_first_error(kube, error.pod)}") from error
+        raise SettingRejected(error.pod, f"{error}{_first_error(cluster.kube, error.pod)}") from error
     return restarted
 
 
@@ -99,8 +95,8 @@ class _CrashWatcher:
         why: Error message of that server.
     """
 
-    def __init__(self, kube: Kube, cluster: str, identities: Mapping[str, str]) -> None:
-        self._kube, self._cluster, self._known = kube, cluster, identities
+    def __init__(self, cluster: ClusterHandle, identities: Mapping[str, str]) -> None:
+        self._cluster, self._known = cluster, identities
         self._last = -math.inf
         self.pod = self.why = ""
 
@@ -108,11 +104,11 @@ class _CrashWatcher:
         """Return the reason to stop the restart, or an empty string if no server is crashing."""
         if not self.pod and now() - self._last > LOOK_SECONDS:
             self._last = now()
-            for pod in self._kube.servers(self._cluster):
+            for pod in self._cluster.servers():
                 container = crashed_container(pod, ENDS)
                 if container and server_instance(pod).uid != self._known.get(name_of(pod)):
                     self.pod = name_of(pod)
-                    self.why = f"mysqld does not start{_first_error(self._kube, self.pod, container)}"
+                    self.why = f"mysqld does not start{_first_error(self._cluster.kube, self.pod, container)}"
         return f"{self.pod}: {self.why}" if self.pod else ""
 
 
@@ -134,12 +130,7 @@ def _first_error(kube: Kube, pod: str, container: str = SERVER_CONTAINER) -> str
 
 
 def bring_back(
-    kube: Kube,
-    cluster: str,
-    credentials: Credentials,
-    identities: Mapping[str, str],
-    seconds: float,
-    stop_reason: Callable[[], str],
+    cluster: ClusterHandle, identities: Mapping[str, str], seconds: float, stop_reason: Callable[[], str]
 ) -> None:
     """Wait up to `seconds` until all members are ONLINE and ready.
 
@@ -156,7 +147,7 @@ def bring_back(
 
     def unmet(snapshot: ClusterSnapshot) -> str:
         abort_if_stopped(stop_reason)
-        if pod := replace_crashing(kube, snapshot, identities, deleted):
+        if pod := replace_crashing(cluster.kube, snapshot, identities, deleted):
             return f"{pod} is being replaced"
         missing = [name_of(pod) for pod in snapshot.servers if not is_ready(pod)]
         complete = snapshot.topology.is_whole and len(snapshot.servers) == snapshot.topology.expected
@@ -167,7 +158,7 @@ def bring_back(
         )
 
     deadline = now() + seconds
-    wait_until(kube, cluster, credentials, unmet, what=f"{cluster}: all members are ONLINE", deadline=deadline)
+    wait_until(cluster, unmet, what=f"{cluster}: all members are ONLINE", deadline=deadline)
 
 
 def replace_crashing(kube: Kube, snapshot: ClusterSnapshot, identities: Mapping[str, str], deleted: set[str]) -> str:

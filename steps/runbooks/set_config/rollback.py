@@ -6,13 +6,13 @@ from typing import Any
 
 import mysql.connector
 
-from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, session
 from steps.clients.mysql.option_file import same_value, settings_of
 from steps.cluster.locks.cluster_lock import ClusterLock, read_annotation
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config import stored as cluster_config
 from steps.cluster.model.config.stored import StoredConfig
-from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.restarts.down_members import suspend_rollback, wait_for_members
 from steps.cluster.operations.restarts.restart_plan import START_SECONDS, ServerInstance, server_instance
 from steps.cluster.state.topology import server_addresses
@@ -74,13 +74,11 @@ class SavedConfig:
 
 
 def undo(
-    kube: Kube,
-    cluster: str,
+    cluster: ClusterHandle,
     workflow: str,
     before: SavedConfig,
     *,
     stop_reason: Callable[[], str] = lambda: "",
-    credentials: Credentials | None = None,
 ) -> list[str]:
     """Restore and verify all settings, and return a description of each change. The call is idempotent.
 
@@ -93,18 +91,17 @@ def undo(
         StepError: Something could not be restored. The message names it.
     """
     changes = []
-    current = cluster_config.read(kube, cluster)
+    current = cluster_config.read(cluster)
     if current != before.files:
-        cluster_config.write(kube, cluster, before.files, [before.wrote])
+        cluster_config.write(cluster, before.files, [before.wrote])
         changes.append("spec.mycnf and the ConfigMap were restored")
-    login = credentials or root_credentials(kube, kube.cluster(cluster))
     static = any(not variable.dynamic for variables in before.members.values() for variable in variables)
-    _restore_members(kube, cluster, workflow, login, before, static)
-    if static and (pods := _differing_pods(kube, cluster, login, before)):
-        identities = {pod: instance.uid for pod, instance in _instances(kube, cluster).items()}
-        roll(kube, cluster, login, pods, identities, workflow=workflow, stop_reason=stop_reason)
+    _restore_members(cluster, workflow, before, static)
+    if static and (pods := _differing_pods(cluster, before)):
+        identities = {pod: instance.uid for pod, instance in _instances(cluster).items()}
+        roll(cluster, pods, identities, workflow=workflow, stop_reason=stop_reason)
         changes.append(f"restarted again: {', '.join(pods)}")
-    remaining = _remaining_differences(kube, cluster, login, before)
+    remaining = _remaining_differences(cluster, before)
     if remaining:
         raise StepError(f"The rollback is incomplete: {'; '.join(remaining)}. Run check-cluster, then set-config.")
     if before.members:
@@ -114,46 +111,40 @@ def undo(
     return changes
 
 
-def _restore_members(
-    kube: Kube, cluster: str, workflow: str, user: Credentials, before: SavedConfig, static: bool
-) -> None:
+def _restore_members(cluster: ClusterHandle, workflow: str, before: SavedConfig, static: bool) -> None:
     """Restore the members' variables, first on those that respond. Raise StepError if a member stays down."""
     failure = ""
     try:
-        _on_each_member(kube, cluster, user, before, restore_variables)
+        _on_each_member(cluster, before, restore_variables)
     except Temporary as error:
         failure = str(error)
     if not (static or failure):
         return
     deleted: set[str] = set()
     down = wait_for_members(
-        kube,
         cluster,
-        user,
         START_SECONDS,
-        lambda snapshot: static and replace_crashing(kube, snapshot, before.servers, deleted),
+        lambda snapshot: static and replace_crashing(cluster.kube, snapshot, before.servers, deleted),
     )
     others = replace(before, members={pod: saved for pod, saved in before.members.items() if pod not in down})
-    _on_each_member(kube, cluster, user, others, restore_variables)
+    _on_each_member(cluster, others, restore_variables)
     if down:
-        stopped = suspend_rollback(kube, cluster, workflow, down, _remaining_differences(kube, cluster, user, others))
+        stopped = suspend_rollback(cluster, workflow, down, _remaining_differences(cluster, others))
         raise StepError(f"{stopped} {failure}".strip())
 
 
-def _instances(kube: Kube, cluster: str) -> dict[str, ServerInstance]:
-    return {instance.pod: instance for instance in map(server_instance, kube.servers(cluster))}
+def _instances(cluster: ClusterHandle) -> dict[str, ServerInstance]:
+    return {instance.pod: instance for instance in map(server_instance, cluster.servers())}
 
 
 def _on_each_member(
-    kube: Kube,
-    cluster: str,
-    user: Credentials,
+    cluster: ClusterHandle,
     before: SavedConfig,
     action: Callable[[Connection, tuple[SavedVariable, ...]], Any],
 ) -> dict[str, Any]:
     """Run an action on every member and return the results by pod name. Raise errors only after trying all members."""
-    addresses = server_addresses(kube.servers(cluster))
-    instances = kube.cluster(cluster).server_count
+    addresses = server_addresses(cluster.servers())
+    instances = cluster.read().server_count
     results, failures = {}, []
     for pod, saved in before.members.items():
         if not addresses.get(pod):
@@ -164,17 +155,17 @@ def _on_each_member(
                 log("member-skipped", pod=pod, why="it is no longer a member")
             continue
         try:
-            with session(addresses[pod], SERVER_PORT, user, what=pod) as connection:
+            with session(addresses[pod], SERVER_PORT, cluster.credentials, what=pod) as connection:
                 results[pod] = action(connection, saved)
         except (mysql.connector.Error, StepError) as error:
-            rescue = f" ({RESCUE.format(pod=f'{pod} -n {kube.namespace}')})" if is_full(error) else ""
+            rescue = f" ({RESCUE.format(pod=f'{pod} -n {cluster.namespace}')})" if is_full(error) else ""
             failures.append(f"{pod}: {getattr(error, 'msg', '') or error}{rescue}")
     if failures:
         raise Temporary(f"These members could not be restored: {'; '.join(failures)}. The cluster stays locked.")
     return results
 
 
-def _differing_pods(kube: Kube, cluster: str, user: Credentials, before: SavedConfig) -> list[str]:
+def _differing_pods(cluster: ClusterHandle, before: SavedConfig) -> list[str]:
     """Return the pods that still have a static variable to restore.
 
     A variable is restored if it matches either its previous runtime value or its previously configured value.
@@ -187,7 +178,7 @@ def _differing_pods(kube: Kube, cluster: str, user: Credentials, before: SavedCo
             for original, current in zip(static, _now(connection, static), strict=True)
         )
 
-    return [pod for pod, differ in _on_each_member(kube, cluster, user, before, differs).items() if differ]
+    return [pod for pod, differ in _on_each_member(cluster, before, differs).items() if differ]
 
 
 def _accepted(saved: SavedVariable, current: SavedVariable, files: StoredConfig) -> bool:
@@ -199,7 +190,7 @@ def _accepted(saved: SavedVariable, current: SavedVariable, files: StoredConfig)
     return same_value(current.value, saved.value) or same_value(current.value, written)
 
 
-def _remaining_differences(kube: Kube, cluster: str, user: Credentials, before: SavedConfig) -> list[str]:
+def _remaining_differences(cluster: ClusterHandle, before: SavedConfig) -> list[str]:
     """Describe everything that still differs from the saved state."""
 
     def compare(connection: Connection, saved: tuple[SavedVariable, ...]) -> list[str]:
@@ -211,14 +202,8 @@ def _remaining_differences(kube: Kube, cluster: str, user: Credentials, before: 
         ]
         return differences(saved, after)
 
-    remaining = [
-        f"{pod}: {line}"
-        for pod, lines in _on_each_member(kube, cluster, user, before, compare).items()
-        for line in lines
-    ]
-    return remaining + (
-        ["the stored configuration differs"] if cluster_config.read(kube, cluster) != before.files else []
-    )
+    remaining = [f"{pod}: {line}" for pod, lines in _on_each_member(cluster, before, compare).items() for line in lines]
+    return remaining + (["the stored configuration differs"] if cluster_config.read(cluster) != before.files else [])
 
 
 def _now(connection: Connection, saved: Sequence[SavedVariable]) -> list[SavedVariable]:
@@ -233,4 +218,4 @@ def undo_from_lock(kube: Kube, cluster: str, lock: ClusterLock) -> list[str]:
     resource = kube.find_cluster(cluster)
     if resource is None or read_annotation(resource) != lock:
         return []
-    return undo(kube, cluster, lock.workflow, SavedConfig.of(lock.previous_state))
+    return undo(ClusterHandle(kube, cluster), lock.workflow, SavedConfig.of(lock.previous_state))

@@ -7,11 +7,11 @@ from functools import cached_property
 
 from steps.backups.dump_format.source_settings import TRANSACTION_LIMIT
 from steps.clients.kube.api import Object
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.model import options as shared
-from steps.cluster.model.client import Kube
 from steps.cluster.model.config import stored as cluster_config
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.options import resubmit
 from steps.cluster.model.spec import gitops
 from steps.cluster.operations.restarts.refusals import restart_refusals
@@ -26,6 +26,7 @@ from steps.core.advice import Risk, check_cluster
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, Incomplete, StepError, Temporary
 from steps.core.log import log
+from steps.core.outputs import OutputsWithRisk
 from steps.core.termination import abort_if_stopped
 from steps.core.text import DRY_RUN, counted, wrapped
 from steps.orchestration.frame.change import Change
@@ -66,7 +67,7 @@ class SetConfigOptions(shared.RunOptions):
 
 
 @dataclass(frozen=True)
-class SetConfigOutputs:
+class SetConfigOutputs(OutputsWithRisk):
     changed: str = parameter("Names of the changed settings, separated by commas.", is_global=True)
     drift: int = parameter("Number of settings that differed from the target before the run.", is_global=True)
     restarted: str = parameter("Restarted pods in restart order, separated by commas.", is_global=True)
@@ -120,7 +121,7 @@ class SetConfig(Change[SetConfigOptions, SetConfigOutputs, _Found]):
                 found=_Found(saved=saved), actions=actions, state=saved.values(), waits_for_move=False, risk=Risk.NONE
             )
         try:
-            survey = self._inspect(read_stored(self.kube, self.cluster))
+            survey = self._inspect(read_stored(self.handle))
         except StepError:
             if not refusals(self.snapshot, self.workflow):
                 raise
@@ -132,7 +133,7 @@ class SetConfig(Change[SetConfigOptions, SetConfigOutputs, _Found]):
         if reasons or self.lock_refusals():
             found = _Found(survey=survey, is_refused=True)
             return Plan(found=found, refusals=reasons, waits_for_move=bool(plan.restarts))
-        saved = _current_config(self.kube, self.cluster, self.credentials, plan)
+        saved = _current_config(self.handle, plan)
         is_done = plan.is_done and not self.dry_run  # A dry run shows the current values in any case.
         return Plan(
             found=_Found(survey=survey, saved=saved),
@@ -148,37 +149,34 @@ class SetConfig(Change[SetConfigOptions, SetConfigOutputs, _Found]):
 
     def apply(self, found: _Found) -> None:
         """Store the settings, apply the dynamic variables, and restart servers for the static ones."""
-        kube, cluster, credentials = self.kube, self.cluster, self.credentials
         assert found.saved is not None
         if found.saved.is_withdrawal:
-            cluster_config.write(kube, cluster, found.saved.wrote, [found.saved.files])
+            cluster_config.write(self.handle, found.saved.wrote, [found.saved.files])
             return
         survey = found.survey
         if survey is None:  # The run is resumed, and a server may still be restarting.
-            bring_back(kube, cluster, credentials, found.saved.servers, START_SECONDS, self.stop_reason)
+            bring_back(self.handle, found.saved.servers, START_SECONDS, self.stop_reason)
             survey = self._resumed_survey = self._inspect(found.saved.files)
         if survey.refusals:
             raise BadParameters(f"The run cannot be resumed: {'; '.join(survey.refusals)}.")
         plan = survey.plan
         abort_if_stopped(self.stop_reason)
-        cluster_config.write(kube, cluster, found.saved.wrote, [found.saved.files])
+        cluster_config.write(self.handle, found.saved.wrote, [found.saved.files])
         if plan.restarts:
             # Apply dynamic settings first, so that a rejected value is detected before any restart. Persist them only
             # after the restarts, because a bad persisted value cannot be reset on a stopped server.
-            _set_dynamic(kube, cluster, credentials, plan, found.saved, persist=False)
+            _set_dynamic(self.handle, plan, found.saved, persist=False)
             static = replace(plan, requested=tuple(each for each in plan.requested if each.name in plan.static))
             self.restarted = roll(
-                kube,
-                cluster,
-                credentials,
+                self.handle,
                 plan.restarts,
                 found.saved.servers,
                 workflow=self.workflow,
                 seconds=self.options.member_timeout_seconds,
                 stop_reason=self.stop_reason,
-                verify=lambda pod: _read_back(kube, cluster, credentials, static, pod),
+                verify=lambda pod: _read_back(self.handle, static, pod),
             )
-        _set_dynamic(kube, cluster, credentials, plan, found.saved, persist=True)
+        _set_dynamic(self.handle, plan, found.saved, persist=True)
 
     def verify(self, found: _Found) -> None:
         assert found.saved is not None
@@ -187,16 +185,16 @@ class SetConfig(Change[SetConfigOptions, SetConfigOutputs, _Found]):
         survey = found.survey or self._resumed_survey
         assert survey is not None
         for member in survey.plan.states:
-            _read_back(self.kube, self.cluster, self.credentials, survey.plan, member.pod)
+            _read_back(self.handle, survey.plan, member.pod)
 
     def conclude(self, found: _Found) -> None:
         """Complete a withdrawal on the members. The removed settings must not return if that fails."""
         assert found.saved is not None
         if not found.saved.is_withdrawal:
             return
-        kube, cluster, credentials = self.kube, self.cluster, self.credentials
-        self.restarted = restart_crashed(kube, cluster, credentials, self.stop_reason)
-        self.snapshot = read_settled_cluster(kube, cluster, credentials)
+        cluster = self.cluster
+        self.restarted = restart_crashed(self.handle, self.stop_reason)
+        self.snapshot = read_settled_cluster(self.handle)
         reasons = reasons_not_to_restart(self.snapshot, allow_outage=True)
         advice = [check_cluster(cluster, "The cluster is not healthy.")] if reasons else []
         if not reasons:
@@ -206,15 +204,15 @@ class SetConfig(Change[SetConfigOptions, SetConfigOutputs, _Found]):
             reason = "Once all members are ONLINE, this resets the variables on them."
             advice.append(resubmit(RUNBOOK.name, self.options, reason, Risk.DOWNTIME))
             raise Incomplete(f"{_ONLY_WITHDRAWN}: {'; '.join(reasons)}.", advice=advice)
-        before = _current_config(kube, cluster, credentials, survey.plan)
-        _set_dynamic(kube, cluster, credentials, survey.plan, before, persist=True)
+        before = _current_config(self.handle, survey.plan)
+        _set_dynamic(self.handle, survey.plan, before, persist=True)
         for member in survey.plan.states:
-            _read_back(kube, cluster, credentials, survey.plan, member.pod)
+            _read_back(self.handle, survey.plan, member.pod)
         self._resumed_survey = survey
 
     def roll_back(self) -> str:
         saved = SavedConfig.of(self.held.lock.previous_state)
-        done = undo(self.kube, self.cluster, self.workflow, saved, credentials=self.credentials)
+        done = undo(self.handle, self.workflow, saved)
         return f"The change was rolled back: {'; '.join(done)}."
 
     def outputs(self, summary: str, found: _Found | None) -> SetConfigOutputs:
@@ -289,37 +287,35 @@ def refusals(snapshot: ClusterSnapshot, workflow: str) -> list[str]:
     return reasons_not_to_restart(snapshot, allow_outage=True) + lock_refusals(snapshot.cluster, workflow)
 
 
-def _current_config(kube: Kube, cluster: str, credentials: Credentials, plan: ConfigPlan) -> SavedConfig:
+def _current_config(cluster: ClusterHandle, plan: ConfigPlan) -> SavedConfig:
     """Read the state that a rollback needs, before anything is changed."""
-    pods = kube.servers(cluster)
+    pods = cluster.servers()
     members = {}
     for pod, address in _addresses(pods, plan).items():
-        with session(address, SERVER_PORT, credentials, what=pod) as connection:
+        with session(address, SERVER_PORT, cluster.credentials, what=pod) as connection:
             members[pod] = tuple(read_variables(connection, plan.dynamic))
     servers = {instance.pod: instance.identity(Method.POD) for instance in map(server_instance, pods)}
     return SavedConfig(files=plan.before, wrote=plan.after, members=members, servers=servers)
 
 
-def _set_dynamic(
-    kube: Kube, cluster: str, credentials: Credentials, plan: ConfigPlan, before: SavedConfig, *, persist: bool
-) -> None:
+def _set_dynamic(cluster: ClusterHandle, plan: ConfigPlan, before: SavedConfig, *, persist: bool) -> None:
     """Set the dynamic variables on all members, and restore the old values on failure.
 
     If `persist` is true, the values are also persisted. All connections are opened before the first change, because a
     new setting may make the server reject new connections.
     """
-    addresses = _addresses(kube.servers(cluster), plan)
+    addresses = _addresses(cluster.servers(), plan)
 
     def verify_connection(pod: str) -> None:
         try:
-            with session(addresses[pod], SERVER_PORT, credentials, what=pod, timeout=TIMEOUT) as connection:
+            with session(addresses[pod], SERVER_PORT, cluster.credentials, what=pod, timeout=TIMEOUT) as connection:
                 query(connection, "SELECT @@server_uuid")
         except StepError as error:
             raise connection_refused(pod, error) from error
 
     with ExitStack() as stack:
         members = {
-            pod: stack.enter_context(session(address, SERVER_PORT, credentials, what=pod))
+            pod: stack.enter_context(session(address, SERVER_PORT, cluster.credentials, what=pod))
             for pod, address in addresses.items()
         }
         try:
@@ -341,10 +337,10 @@ def _addresses(pods: Sequence[Object], plan: ConfigPlan) -> dict[str, str]:
     return addresses
 
 
-def _read_back(kube: Kube, cluster: str, credentials: Credentials, plan: ConfigPlan, pod: str) -> None:
+def _read_back(cluster: ClusterHandle, plan: ConfigPlan, pod: str) -> None:
     """Raise SettingRejected if a pod's server does not have the requested values."""
-    address = _addresses(kube.servers(cluster), plan)[pod]
-    with session(address, SERVER_PORT, credentials, what=pod, timeout=TIMEOUT) as connection:
+    address = _addresses(cluster.servers(), plan)[pod]
+    with session(address, SERVER_PORT, cluster.credentials, what=pod, timeout=TIMEOUT) as connection:
         server = read_server(connection, pod)
         state = MemberSettings(pod, server.settings, server.persisted, sources_of(connection, plan.requested))
     if differing := [setting for setting in plan.requested if not state.accepted(setting)]:

@@ -14,6 +14,7 @@ from steps.cluster.health.finding import OK
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config import stored as cluster_config
 from steps.cluster.model.config.stored import StoredConfig
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.operations.repair.lockout import stored_lockouts
 from steps.cluster.state.facts.read_servers import read_server
@@ -44,12 +45,12 @@ class ConfigSurvey:
     notes: list[str]
 
 
-def read_stored(kube: Kube, cluster: str) -> StoredConfig:
+def read_stored(cluster: ClusterHandle) -> StoredConfig:
     """Return the stored configuration. Raise BadParameters if the cluster has no ConfigMap."""
     try:
-        return cluster_config.read(kube, cluster)
+        return cluster_config.read(cluster)
     except NotFound as error:
-        raise cluster_config.config_map_missing(error, cluster) from error
+        raise cluster_config.config_map_missing(error, cluster.name) from error
 
 
 def inspect_config(
@@ -85,7 +86,7 @@ def inspect_config(
     else:
         selected = [setting for setting in requested if not forbidden([setting])]
         refusals += forbidden(requested) + too_big(snapshot.servers, selected)
-        refusals += not_by_default(selected, cluster_config.operator_variables(kube, cluster))
+        refusals += not_by_default(selected, cluster_config.operator_variables(ClusterHandle(kube, cluster)))
         notes += warnings(selected)
         effects = _side_effects(snapshot, credentials, selected)
     selected += effects.added

@@ -7,6 +7,7 @@ from dataclasses import replace
 from steps.clients.kube.api import Object
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.restarts.down_members import wait_for_members
 from steps.cluster.operations.restarts.restart_plan import START_SECONDS, server_instance
 from steps.cluster.state.topology import server_addresses
@@ -27,7 +28,7 @@ def plan_withdrawal(
     """Return the change of the stored configuration, or None unless the request only removes settings from it."""
     if not all(each.is_default for each in requested) or forbidden(requested):
         return None
-    files = read_stored(kube, snapshot.cluster.name)
+    files = read_stored(ClusterHandle(kube, snapshot.cluster.name))
     if config_with_settings(files, requested) == files:
         return None
     removed = [*requested, *_companions(snapshot, credentials, requested)]
@@ -45,7 +46,7 @@ def _companions(snapshot: ClusterSnapshot, credentials: Credentials, requested: 
     return []
 
 
-def restart_crashed(kube: Kube, cluster: str, credentials: Credentials, stop_reason: Callable[[], str]) -> list[str]:
+def restart_crashed(cluster: ClusterHandle, stop_reason: Callable[[], str]) -> list[str]:
     """Replace the pods whose servers crash, because each keeps its copy of the settings. Return their names."""
     deleted: set[str] = set()
 
@@ -53,10 +54,10 @@ def restart_crashed(kube: Kube, cluster: str, credentials: Credentials, stop_rea
         abort_if_stopped(stop_reason)
         # A server that runs again may be in the middle of a recovery or a clone.
         stopped = [pod for pod in snapshot.servers if _has_crashed(pod) and not server_instance(pod).container]
-        return replace_crashing(kube, replace(snapshot, servers=stopped), {}, deleted)
+        return replace_crashing(cluster.kube, replace(snapshot, servers=stopped), {}, deleted)
 
-    if any(map(_has_crashed, kube.servers(cluster))):
-        wait_for_members(kube, cluster, credentials, START_SECONDS, replace_one)
+    if any(map(_has_crashed, cluster.servers())):
+        wait_for_members(cluster, START_SECONDS, replace_one)
     return sorted(deleted)
 
 

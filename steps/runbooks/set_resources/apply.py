@@ -9,11 +9,10 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_terminating, name_of, why_not_ready
-from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.option_file import has_value
 from steps.cluster.locks.record import ClusterLock
-from steps.cluster.model.client import Kube
 from steps.cluster.model.config import stored
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.images import pause_updates, resume_updates
 from steps.cluster.model.operator.resources import server_resources, template_resources, write_resources
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
@@ -69,9 +68,7 @@ class Rollout:
         is_partial: Whether a rescue had to leave the running servers alone.
     """
 
-    kube: Kube
-    cluster: str
-    credentials: Credentials
+    cluster: ClusterHandle
     lock: ClusterLock
     change: ResourceChange
     options: RestartOptions
@@ -90,27 +87,27 @@ class Rollout:
         self._check()
         resources = self.change.resources
         if resources is not None:
-            is_written = not differences(template_resources(self.kube.get("statefulsets", self.cluster)), resources)
+            is_written = not differences(
+                template_resources(self.cluster.kube.get("statefulsets", self.cluster.name)), resources
+            )
             if self.change.shrinks and not is_written:
                 self._resize(shrink_only=True)
             if self.change.restarts:
-                pause_updates(self.kube, self.cluster)
-            write_resources(self.kube, self.cluster, spec=resources, template=resources)
-            log("resources-stored", cluster=self.cluster, resources=resources)
+                pause_updates(self.cluster.kube, self.cluster.name)
+            write_resources(self.cluster, spec=resources, template=resources)
+            log("resources-stored", cluster=self.cluster.name, resources=resources)
         if self.change.is_rescue:
             seconds = self.options.member_seconds or START_SECONDS
-            self.down = wait_for_members(self.kube, self.cluster, self.credentials, seconds, self._replace_starved)
-            pods = self.kube.servers(self.cluster)
-            is_upgrading = of_other_version(pods, self.kube.get("statefulsets", self.cluster))
+            self.down = wait_for_members(self.cluster, seconds, self._replace_starved)
+            pods = self.cluster.servers()
+            is_upgrading = of_other_version(pods, self.cluster.kube.get("statefulsets", self.cluster.name))
             self.is_partial = bool(self.down or is_upgrading) or (len(pods) < 3 and not self.options.allow_outage)
             if self.is_partial:
                 return
         # If no pod is outdated, this only waits for a member that an interrupted attempt left restarting.
-        identities = outdated_identities(self.kube, self.cluster, update_revision(self.kube, self.cluster))
+        identities = outdated_identities(self.cluster, update_revision(self.cluster))
         restart(
-            self.kube,
             self.cluster,
-            self.credentials,
             replace(self.options, original_identities=identities, allow_outage=True),
             workflow=self.lock.workflow,
             on_progress=self.on_progress,
@@ -122,11 +119,11 @@ class Rollout:
         """Delete the starved pods that have the old resources. Return whether a pod is yet to get a node."""
         self._check()
         starved = starved_pods(snapshot)
-        spared = of_other_version(starved, self.kube.get("statefulsets", self.cluster))
-        for pod in outdated_pods(starved, update_revision(self.kube, self.cluster)):
+        spared = of_other_version(starved, self.cluster.kube.get("statefulsets", self.cluster.name))
+        for pod in outdated_pods(starved, update_revision(self.cluster)):
             if not is_terminating(pod) and name_of(pod) not in spared:
                 with suppress(NotFound, Conflict):
-                    self.kube.delete("pods", name_of(pod), uid=pod["metadata"]["uid"])
+                    self.cluster.kube.delete("pods", name_of(pod), uid=pod["metadata"]["uid"])
                     log("pod-deleted", pod=name_of(pod), why="it does not run with the old resources")
         return not all(pod["spec"].get("nodeName") for pod in starved)
 
@@ -136,17 +133,17 @@ class Rollout:
             return
         # Persist the size, because a restarted container still reads its pod's old copy of the ConfigMap.
         pools = dict.fromkeys(self.change.old_pools, Pool(size, persisted=size))
-        topology = read_cluster(self.kube, self.cluster, self.credentials).topology
+        topology = read_cluster(self.cluster).topology
         if not topology.is_whole:
             raise StepError(f"The buffer pool was not resized, because the group is degraded: {topology.summary()}.")
-        resize_members(topology, self.credentials, pools, shrink_only=shrink_only, check=self._check)
-        current = stored.read(self.kube, self.cluster)
-        stored.write(self.kube, self.cluster, config_with_pool(current, size), [current])
+        resize_members(topology, self.cluster.credentials, pools, shrink_only=shrink_only, check=self._check)
+        current = stored.read(self.cluster)
+        stored.write(self.cluster, config_with_pool(current, size), [current])
 
     def _check_pods(self) -> str:
         """Raise StepError if a pod fails with the new resources. Otherwise return the reason to stop, if any."""
         since = datetime.fromisoformat(self.lock.since)
-        for pod in self.kube.servers(self.cluster):
+        for pod in self.cluster.servers():
             is_changed = not differences(server_resources(pod["spec"]), self.change.resources or {})
             if is_changed and (failure := pod_failure(pod, since, self.pending_seconds, datetime.now(UTC))):
                 raise failure
@@ -160,7 +157,7 @@ class Rollout:
         self._check_pods()
         if self.is_partial:
             return
-        snapshot = read_cluster(self.kube, self.cluster, self.credentials)
+        snapshot = read_cluster(self.cluster)
         if not snapshot.topology.is_whole:
             raise StepError(f"The group is degraded after the change: {snapshot.topology.summary()}.")
         missing = [
@@ -168,7 +165,7 @@ class Rollout:
             for pod in snapshot.servers
             for line in differences(server_resources(pod["spec"]), self.change.resources or {})
         ]
-        for server in read_servers(snapshot, self.credentials) if self.change.pool else ():
+        for server in read_servers(snapshot, self.cluster.credentials) if self.change.pool else ():
             if not has_value(POOL, str(self.change.pool), server.settings):
                 missing.append(f"{server.pod} {POOL}: {server.settings[POOL]} -> {self.change.pool}")
         if missing:
@@ -177,4 +174,4 @@ class Rollout:
                 "another client changes the servers."
             )
         if self.change.restarts:
-            resume_updates(self.kube, self.cluster)
+            resume_updates(self.cluster.kube, self.cluster.name)

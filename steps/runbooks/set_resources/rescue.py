@@ -8,6 +8,7 @@ from steps.clients.kube.quantities import amount
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config import stored
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.images import tag, template_tag, updates_paused
 from steps.cluster.model.operator.resources import server_resources, spec_resources, template_resources
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER, was_oom_killed
@@ -56,7 +57,9 @@ def plan_rescue(kube: Kube, snapshot: ClusterSnapshot, request: Request) -> Reso
     smallest = min(pods, key=memory_limit)
     running = server_resources(smallest["spec"])
     resources = resized(template, running, request.cpu, request.memory)
-    change = ResourceChange(spec_resources(cluster), template, stored.read(kube, cluster.name), {}, resources, None)
+    change = ResourceChange(
+        spec_resources(cluster), template, stored.read(ClusterHandle(kube, cluster.name)), {}, resources, None
+    )
     limit = int(amount(request.memory))
     outdated = [pod for pod in pods if differences(server_resources(pod["spec"]), resources)]
     refusals = pool_refusals(change, limit, []) + quota_refusals(read_quotas(kube), len(outdated), running, resources)

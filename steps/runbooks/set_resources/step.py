@@ -31,6 +31,7 @@ from steps.core.advice import Risk
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, Incomplete, StepError, Temporary
 from steps.core.log import log
+from steps.core.outputs import OutputsWithRisk
 from steps.core.submission import submit
 from steps.core.text import numbered, wrapped
 from steps.orchestration.frame.measured import MeasuredChange
@@ -88,7 +89,7 @@ class SetResourcesOptions(shared.RunOptions):
 
 
 @dataclass(frozen=True)
-class SetResourcesOutputs:
+class SetResourcesOutputs(OutputsWithRisk):
     summary: str = parameter("Summary of the change or the dry run, with any warnings.", is_global=True)
     restarted: str = parameter("Pods that the last attempt restarted, separated by commas.", is_global=True)
     write_downtime_seconds: float | None = measured_output("write_downtime_seconds")
@@ -131,7 +132,7 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fou
         suspended = None
         if request.memory:
             login = find_login(self.kube, self.resource).credentials
-            planned = plan_rescue(self.kube, read_cluster(self.kube, self.cluster, login), request)
+            planned = plan_rescue(self.kube, read_cluster(self.handle.with_credentials(login)), request)
         if planned is None:
             reasons = reasons_not_to_restart(self.snapshot, allow_outage=True)
             if reasons or self.lock_refusals():
@@ -182,9 +183,7 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fou
         if suspended := self.held.lock.suspended:
             self.held.save({SUSPENDED: keeping_memory(suspended, self.options.memory).stored()})
         self.rollout = Rollout(
-            kube=self.kube,
-            cluster=self.cluster,
-            credentials=self.credentials,
+            cluster=self.handle,
             lock=self.held.lock,
             change=found.change,
             options=self.restart_options,
@@ -217,7 +216,7 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fou
         remaining: list[advice.Advice] = []
         if down := ", ".join(self.rollout.down):
             remaining.append(submit("repair-cluster", f"Not ONLINE: {down}.", cluster=self.cluster, dry_run=False))
-        if outdated := outdated_pods(self.kube.servers(self.cluster), update_revision(self.kube, self.cluster)):
+        if outdated := outdated_pods(self.handle.servers(), update_revision(self.handle)):
             reason = f"{', '.join(map(name_of, outdated))} must still restart to get the new resources."
             is_small = self.resource.server_count < 3
             remaining.append(resubmit(NAME, self.options, reason, Risk.DOWNTIME, allow_outage=is_small))
@@ -228,7 +227,7 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fou
             raise Incomplete(f"The new resources are stored. {' '.join(self._remaining_work)}", advice=remaining)
 
     def roll_back(self) -> str:
-        return roll_back(self.kube, self.cluster, self.held.lock)
+        return roll_back(self.handle, self.held.lock)
 
     def outputs(self, summary: str, found: _Found | None) -> SetResourcesOutputs:
         if found is None:
@@ -245,7 +244,7 @@ class SetResources(MeasuredChange[SetResourcesOptions, SetResourcesOutputs, _Fou
 
     def _adopt(self, change: ResourceChange, warnings: Sequence[str], suspended: ClusterLock | None = None) -> _Found:
         if change.is_rescue:  # The servers that are up may not accept the root Secret.
-            self.credentials = find_login(self.kube, self.resource).credentials
+            self.handle.credentials = find_login(self.kube, self.resource).credentials
         git_change = _git_change(self.resource, change)
         return _Found(change=change, suspended=suspended, warnings=warnings, git_change=git_change)
 

@@ -9,6 +9,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
 from steps.cluster.health.sizes import smaller_caches
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config import stored
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.resources import server_resources, spec_resources, template_resources
 from steps.cluster.model.spec.amounts import differences, format_amount, resized
 from steps.cluster.model.spec.sizing import automatic_size
@@ -70,17 +71,18 @@ def survey(
     if request.derives_pool:
         memory = limit or int(amount(lookup(running, "requests", "memory")))
         request = replace(request, pool=_automatic_pool(cluster, memory, servers))
+    handle = ClusterHandle(kube, cluster)
     change = ResourceChange(
         old_spec=spec_resources(snapshot.cluster),
         old_template=template,
-        old_files=stored.read(kube, cluster),
+        old_files=stored.read(handle),
         old_pools={server.pod: pool_of(server) for server in servers},
         resources=resized(template, running, request.cpu, request.memory) if request.cpu or request.memory else None,
         pool=None if request.pool is None else rounded_pool(request.pool, servers),
     )
     refusals = pool_refusals(change, limit, servers) if request.memory or request.pool else []
     warnings = memory_warnings(change, limit, servers)
-    if outdated := outdated_pods(snapshot.servers, update_revision(kube, cluster)):
+    if outdated := outdated_pods(snapshot.servers, update_revision(handle)):
         refusals.append(
             f"the StatefulSet's pod template has changes that {', '.join(map(name_of, outdated))} did not get yet: "
             "run rolling-restart first"

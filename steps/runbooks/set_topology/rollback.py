@@ -5,6 +5,7 @@ from steps.cluster.locks.history import HistoryStore
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.options import workflow as workflow_option
 from steps.cluster.operations.event_handover import resume_events
 from steps.cluster.operations.group_mode.revert import restore_single_primary
@@ -24,11 +25,12 @@ def topology_undo(namespace: str, cluster: str, workflow: str) -> None:
 def switch_back(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     """End the multi-primary mode that the owner of `lock` has started, unless that mode is meant to last."""
     resource = kube.find_cluster(cluster)
-    history = HistoryStore(kube, cluster, lock.workflow)
+    handle = ClusterHandle(kube, cluster)
+    history = HistoryStore(handle, lock.workflow)
     was_interrupted = resource is not None and bool(history.read().actions)
     if was_interrupted:
-        wait_for_group_action(kube, cluster)
-        resume_events(kube, cluster)
+        wait_for_group_action(handle)
+        resume_events(handle)
         history.remove()
     record = None if resource is None else multi_primary.read(resource)
     if resource is None or record is None or record.workflow != lock.workflow:

@@ -2,7 +2,7 @@
 
 from steps.clients.kube.pods import address_of, is_ready, name_of
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, query, session
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import StepError, TimedOut
 from steps.core.log import log
@@ -19,9 +19,7 @@ CREATE = (
 LEFT_SQL = "SELECT 1 FROM information_schema.tables WHERE table_schema = 'tiphys' LIMIT 1"
 
 
-def write_through(
-    kube: Kube, cluster: str, topology: Topology, credentials: Credentials, workflow: str, seconds: float
-) -> dict[str, str]:
+def write_through(cluster: ClusterHandle, topology: Topology, workflow: str, seconds: float) -> dict[str, str]:
     """Write a row through each ready Router, and return a map from each Router's pod to the server pod it wrote to.
 
     The test table is created on one member and dropped afterwards.
@@ -33,14 +31,14 @@ def write_through(
     Raises:
         TimedOut: A Router did not accept a write, or a member did not receive it.
     """
-    routers = [pod for pod in kube.routers(cluster) if is_ready(pod)]
+    routers = [pod for pod in cluster.routers() if is_ready(pod)]
     primaries = [peer for peer in topology.online_members if peer.is_primary and peer.address]
     if not routers or not primaries:
         return {}
     deadline = now() + seconds
     writers = {}
     first = primaries[0]
-    with first.session(credentials) as connection:
+    with first.session(cluster.credentials) as connection:
         # Clear the rows of an earlier attempt by dropping the table.
         # DELETE would be unsafe, because it stops the replication applier on a member that lacks one of the rows.
         query(connection, f"DROP TABLE IF EXISTS {TABLE}")
@@ -50,13 +48,13 @@ def write_through(
             pods = {member.id: member.pod for member in primaries}
             for pod in routers:
                 row = f"{workflow}/{name_of(pod)}"
-                server = _write(address_of(pod), credentials, row, pods, name_of(pod), deadline)
+                server = _write(address_of(pod), cluster.credentials, row, pods, name_of(pod), deadline)
                 writers[name_of(pod)] = pods[server]
                 log("write-verified", router=name_of(pod), server=pods[server])
             # Wait until every member has applied the test rows before the table is dropped.
             for member in topology.members:
                 if member.is_online and member.address:
-                    _wait_for_rows(member, credentials, len(routers), deadline)
+                    _wait_for_rows(member, cluster.credentials, len(routers), deadline)
         finally:
             query(connection, f"DROP TABLE IF EXISTS {TABLE}")
             if not query(connection, LEFT_SQL):

@@ -28,7 +28,7 @@ from steps.cluster.operations.restarts.soundness import DIVERGENCE
 from steps.cluster.operations.switching import rules as switching
 from steps.cluster.operations.switching.candidates import unready_members, unready_refusals
 from steps.cluster.operations.switching.rules import SwitchRules
-from steps.cluster.state.topology import Topology
+from steps.cluster.state.topology import Topology, read_topology
 from steps.cluster.state.waiting import ClusterSnapshot, read_cluster, read_settled_cluster
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError
@@ -121,7 +121,7 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
     def snapshot(self) -> ClusterSnapshot:
         # The operator cannot finish its pending work in multi-primary mode, so do not wait for it when leaving that.
         read = read_settled_cluster if Mode(self.options.mode) is Mode.MULTI else read_cluster
-        return read(self.kube, self.cluster, self.credentials)
+        return read(self.handle)
 
     def lock_refusals(self, found: _Found | None = None) -> list[str]:
         lock = cluster_lock.read_annotation(self.resource)
@@ -182,7 +182,7 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         with self.history_store.updating() as history:
             history.actions = [f"started the switch to {found.target.value} mode"]
         if found.target is Mode.SINGLE:
-            to_single(self.kube, self.cluster, self.credentials, earlier, options.primary or "", seconds, rules)
+            to_single(self.handle, earlier, options.primary or "", seconds, rules)
         else:
             record = multi_primary.MultiPrimaryMode(
                 workflow=self.workflow,
@@ -192,18 +192,18 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
                 expires=expiry_time(found.lifetime_seconds) if options.lifetime else "",
                 numbers=earlier.numbers,
             )
-            multi_primary.write(self.kube, self.cluster, record)
+            multi_primary.write(self.handle, record)
             self.record = record
-            record = to_multi(self.kube, self.cluster, self.credentials, record, seconds, rules)
+            record = to_multi(self.handle, record, seconds, rules)
             if options.lifetime:  # It counts from the switch, which may have waited for sessions.
                 self.record = replace(record, expires=expiry_time(found.lifetime_seconds))
-                multi_primary.write(self.kube, self.cluster, self.record)
+                multi_primary.write(self.handle, self.record)
         self.mode = found.target
 
     def verify(self, found: _Found) -> None:
-        topology = self.group.topology()
+        topology = read_topology(self.handle)
         seconds = self.options.timeout_seconds
-        writers = write_through(self.kube, self.cluster, topology, self.credentials, self.workflow, seconds)
+        writers = write_through(self.handle, topology, self.workflow, seconds)
         lines = [f"a write through {router} was accepted by {pod}" for router, pod in sorted(writers.items())]
         if not writers:
             lines.append("no Router is ready, so writes through a Router were not tested")
@@ -223,7 +223,7 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         if summary:
             topology, mode = found.topology, found.group.mode
         else:
-            topology, mode = self.group.topology(), self.mode
+            topology, mode = read_topology(self.handle), self.mode
         online = topology.online_members
         expires = self.record.expires if self.record and self.mode else ""
         return SetTopologyOutputs(
@@ -247,7 +247,7 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
     def may_have_changed(self) -> bool:
         """Return whether an earlier attempt may have written the multi-primary annotation or started a switch."""
         try:
-            resource = self.kube.find_cluster(self.cluster)
+            resource = self.handle.find()
         except StepError:
             return True
         record = multi_primary.read(resource) if resource else None
@@ -260,8 +260,8 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
             return ""
         try:
             # Read the annotation again, because `to_multi` has added the previous auto-increment settings.
-            stored = multi_primary.read(self.kube.cluster(self.cluster))
-            to_single(self.kube, self.cluster, self.credentials, stored, "", self.options.timeout_seconds)
+            stored = multi_primary.read(self.handle.read())
+            to_single(self.handle, stored, "", self.options.timeout_seconds)
         except StepError as error:
             return f"The rollback also failed ({error}). The exit handler or reap will retry it."
         return f"The switch was rolled back, and {self.record.primary or 'one member'} is the only primary."

@@ -19,7 +19,7 @@ from steps.cluster.operations.switching import rules as switching
 from steps.cluster.operations.switching.candidates import ranked_pods, unready_members, unready_refusals
 from steps.cluster.operations.switching.routers import wait_for_routers
 from steps.cluster.operations.switching.rules import SwitchRules
-from steps.cluster.state.topology import Member
+from steps.cluster.state.topology import Member, read_topology
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError
@@ -191,24 +191,18 @@ class SwitchPrimary(MeasuredChange[SwitchPrimaryOptions, SwitchPrimaryOutputs, _
         rules = replace(self.switch_rules(), wait_seconds=seconds, workflow=self.workflow, stop_reason=self.stop_reason)
         with self.writes.during(SWITCH) if self.writes else nullcontext():
             self._promoted = move_primary(
-                self.kube,
-                self.cluster,
-                found.new_primary,
-                self.credentials,
-                timeout=seconds,
-                rules=rules,
-                alternatives=found.alternatives,
+                self.handle, found.new_primary, timeout=seconds, rules=rules, alternatives=found.alternatives
             )
 
     def verify(self, found: _Found) -> None:
         assert found.choice is not None
         switch_seconds = time.monotonic() - self.started
         new = self._promoted or found.choice.new
-        routers = wait_for_routers(self.kube, self.cluster, self.credentials, new, self.options.timeout_seconds)
+        routers = wait_for_routers(self.handle, new, self.options.timeout_seconds)
         if self.writes:
             self.writes.reach(new.id, self.options.timeout_seconds)
         router_seconds = time.monotonic() - self.started
-        topology = self.group.topology()
+        topology = read_topology(self.handle)
         if topology.primary is None or topology.primary.id != new.id:
             raise StepError(
                 f"{new.pod} became the primary of {self.cluster}, but a failover followed the switch: "

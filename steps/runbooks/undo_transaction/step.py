@@ -20,6 +20,7 @@ from steps.cluster.locks.hold import hold_lock, lock_refusals
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.move_record import require_no_move
 from steps.cluster.model.options import RunOptions, accepted_findings, finding_names, resubmit
 from steps.cluster.model.policy.approval import Approval
@@ -202,7 +203,9 @@ def undo_transaction(options: UndoOptions) -> UndoOutputs:
     request = options.request()
     kube = client.connect(options.namespace)
     try:
-        with hold_lock(kube, options.cluster, options.workflow, NAME, expires_after=LOCK_SECONDS) as held:
+        with hold_lock(
+            ClusterHandle(kube, options.cluster), options.workflow, NAME, expires_after=LOCK_SECONDS
+        ) as held:
             request = replace(request, apply=True, resumed=held.resumed)
             result = _undo(kube, kube.cluster(options.cluster), request)
             offer(*_next_steps(result, options))
@@ -218,8 +221,10 @@ def _undo(kube: Kube, resource: Cluster, request: Request) -> Result:
 
     name, credentials = resource.name, root_credentials(kube, resource)
 
+    handle = ClusterHandle(kube, name, credentials)
+
     def primary() -> str:
-        topology = read_topology(kube, name, credentials=credentials)
+        topology = read_topology(handle)
         if topology.primary is None:
             raise Temporary(f"Cluster {name} currently has no primary: {topology.summary()}")
         require_writable(topology, credentials)
@@ -230,7 +235,7 @@ def _undo(kube: Kube, resource: Cluster, request: Request) -> Result:
         return undo(LiveCluster(name, created, primary, credentials, list), request, outputs_folder())
     with (
         closing(Bucket.from_environment(connections=16)) as bucket,
-        scratch_on_demand(kube, bucket, name, request.workflow) as scratch,
+        scratch_on_demand(handle, bucket, request.workflow) as scratch,
     ):
         cluster = LiveCluster(
             name, created, primary, credentials, lambda: archives_of(bucket, kube.namespace, name), keyring, scratch

@@ -5,9 +5,9 @@ from datetime import timedelta
 
 from steps.backups.physical.seeding.requirements import version_problems
 from steps.clients.kube.metadata import Meta
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator import version as operator_version
 from steps.cluster.model.operator.images import ROUTER_CONTAINER, STRATEGY_ANNOTATION, tags, template_tag
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
@@ -89,12 +89,7 @@ def parse_age(text: str) -> timedelta | None:
 
 
 def preflight(
-    kube: Kube,
-    cluster: str,
-    credentials: Credentials,
-    request: UpgradeRequest,
-    backups: Catalog | str | None,
-    workflow: str,
+    cluster: ClusterHandle, request: UpgradeRequest, backups: Catalog | str | None, workflow: str
 ) -> tuple[UpgradePlan, ClusterSnapshot]:
     """Run all checks without changing anything. Return the plan, including its obstacles, and the cluster snapshot.
 
@@ -105,15 +100,15 @@ def preflight(
     Raises:
         StepError: The servers cannot be queried, so no plan can be made.
     """
-    snapshot = read_settled_cluster(kube, cluster, credentials)
+    snapshot = read_settled_cluster(cluster)
     if not snapshot.topology.members:
         raise StepError(f"Nothing was changed: {'; '.join(reasons_not_to_restart(snapshot, allow_outage=True))}")
     reasons = lock_refusals(snapshot.cluster, workflow)
     if request.measure and not snapshot.ready_routers:
         reasons.append(NO_ROUTER)
-    versions = server_versions(snapshot.topology, credentials)
+    versions = server_versions(snapshot.topology, cluster.credentials)
     images = tags(snapshot.servers, SERVER_CONTAINER)
-    previous_version = _previous_version(kube, snapshot, request.version)
+    previous_version = _previous_version(cluster.kube, snapshot, request.version)
     # Also consider the versions in the image tags, because a restarted server runs the version of its pod's image.
     all_versions = [*versions.values(), *(version for tag in images.values() if (version := parse(tag)) is not None)]
     path = upgrade_path(lowest(all_versions), request.version)
@@ -122,26 +117,29 @@ def preflight(
         path = upgrade_path(highest, request.version)
     reasons += [path.refused] if path.refused else []
     obstacles = operator_version.finding(
-        operator_version.read_operator(kube, snapshot.cluster, snapshot.servers), request.version
+        operator_version.read_operator(cluster.kube, snapshot.cluster, snapshot.servers), request.version
     )
     obstacles += findings(
-        inspect_servers(kube, snapshot.cluster, snapshot.topology, credentials), path.current, request.version
+        inspect_servers(cluster.kube, snapshot.cluster, snapshot.topology, cluster.credentials),
+        path.current,
+        request.version,
     )
     if not path.refused:
         reasons += [str(finding) for finding in obstacles if finding.stops and finding.name not in request.accepted]
     outdated = [pod for pod, tag in images.items() if tag != str(request.version)]
     outdated += [pod for pod, version in versions.items() if version != request.version and pod not in outdated]
-    order = restart_order(outdated, snapshot.topology, election_weights(snapshot.topology, credentials))
+    order = restart_order(outdated, snapshot.topology, election_weights(snapshot.topology, cluster.credentials))
     routers = tags(snapshot.routers, ROUTER_CONTAINER)
     allow_outage = request.allow_outage or not order
     reasons = (
-        restart_refusals(snapshot, credentials, order, allow_outage=allow_outage, accepted=request.accepted) + reasons
+        restart_refusals(snapshot, cluster.credentials, order, allow_outage=allow_outage, accepted=request.accepted)
+        + reasons
     )
-    backup, missing = _backup(cluster, kube.namespace, request, backups, path.current)
+    backup, missing = _backup(cluster.name, cluster.namespace, request, backups, path.current)
     if missing and not request.make_backup and order:
         reasons.append(missing)
     plan = UpgradePlan(
-        cluster=cluster,
+        cluster=cluster.name,
         path=path,
         versions=versions,
         images=images,
@@ -155,7 +153,7 @@ def preflight(
         findings=tuple(obstacles),
         refusals=tuple(reasons),
         warnings=_warnings(snapshot, versions, images, request.version),
-        updates_paused=STRATEGY_ANNOTATION in Meta(kube.get("statefulsets", cluster)).annotations,
+        updates_paused=STRATEGY_ANNOTATION in Meta(cluster.kube.get("statefulsets", cluster.name)).annotations,
     )
     if not (plan.is_done or path.refused or request.sync_paused):
         plan = replace(plan, refusals=(*sync_refusals(snapshot.cluster, str(request.version)), *plan.refusals))

@@ -13,6 +13,7 @@ from steps.backups.dump_format.source import FolderSource
 from steps.backups.loading.missing import MissingObject
 from steps.backups.restoring.primary import find_primary
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.version_path import Finding, Version
 from steps.core.errors import StepError
@@ -48,14 +49,15 @@ def rehearsed(kube: Kube, plan: UpgradePlan, workflow: str, *, is_accepted: bool
 
 def _rehearse(kube: Kube, plan: UpgradePlan, workflow: str, dump: FolderSource, *, is_accepted: bool) -> UpgradePlan:
     version = plan.path.target
-    primary = find_primary(kube, plan.cluster)
+    handle = ClusterHandle(kube, plan.cluster)
+    primary = find_primary(handle)
     source = SourceServer("", primary.host, primary.port, primary.credentials)
     to_load, inventory = repeat_after_ddl(lambda: dump_definitions(source, Schemas(), dump, kube.namespace))
     tried = len(inventory.definitions)
     digest = _digest(inventory)
     if approved_plan.covers(digest):
         return replace(plan, warnings=(*plan.warnings, "no definition has changed since the approved rehearsal"))
-    with scratch_server(kube, plan.cluster, workflow, str(version), "upgrade") as scratch:
+    with scratch_server(handle, workflow, str(version), "upgrade") as scratch:
         imitate_cluster(scratch, primary, source)
         rejected = load_definitions(scratch, dump, to_load, plan.cluster)
     findings = sorted((_finding(each, version) for each in rejected), key=lambda each: not each.stops)[:_MOST_FINDINGS]

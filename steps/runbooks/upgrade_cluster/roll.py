@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
-from steps.clients.mysql.connection import Credentials, query
-from steps.cluster.model.client import Kube
+from steps.clients.mysql.connection import query
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.images import ROUTER_CONTAINER, pause_updates, unrecoverable, updates_paused
 from steps.cluster.model.operator.names import router_deployment
 from steps.cluster.model.operator.registered import ROUTER_VERSIONS_SQL
@@ -39,9 +39,7 @@ class RollingUpgrade:
         routers_seconds: Timeout for the Router upgrade.
     """
 
-    kube: Kube
-    cluster: str
-    credentials: Credentials
+    cluster: ClusterHandle
     workflow: str
     target: Version
     router: str | None
@@ -63,33 +61,24 @@ class RollingUpgrade:
 
     def apply(self) -> None:
         version = str(self.target)
-        pause_updates(self.kube, self.cluster)
-        log("version-requested", cluster=self.cluster, version=version)
-        set_version(self.kube, self.cluster, version, self.router)
-        wait_for_operator(self.kube, self.cluster, version, self.router, OPERATOR_SECONDS, self._require_version)
-        if not updates_paused(self.kube.get("statefulsets", self.cluster)):
+        pause_updates(self.cluster.kube, self.cluster.name)
+        log("version-requested", cluster=self.cluster.name, version=version)
+        set_version(self.cluster, version, self.router)
+        wait_for_operator(self.cluster, version, self.router, OPERATOR_SECONDS, self._require_version)
+        if not updates_paused(self.cluster.kube.get("statefulsets", self.cluster.name)):
             raise Refused(
                 f"The update strategy of StatefulSet {self.cluster} did not stay OnDelete, so it replaces pods in "
                 "its own order. Stop the controller or tool that resets the strategy, then try again."
             )
-        log("router-upgrade-started", cluster=self.cluster, version=version)
-        self.on_progress(RestartEvent("routers", router_deployment(self.cluster), "router"))
+        log("router-upgrade-started", cluster=self.cluster.name, version=version)
+        self.on_progress(RestartEvent("routers", router_deployment(self.cluster.name), "router"))
         started = time.monotonic()
-        wait_for_routers(
-            self.kube,
-            self.cluster,
-            self.credentials,
-            version,
-            seconds=self.routers_seconds,
-            check=self._check_routers,
-        )
+        wait_for_routers(self.cluster, version, seconds=self.routers_seconds, check=self._check_routers)
         seconds = time.monotonic() - started
-        log("routers-upgraded", cluster=self.cluster, version=version, seconds=round(seconds, 2))
-        self.on_progress(RestartEvent("routers-ready", router_deployment(self.cluster), "router", seconds=seconds))
+        log("routers-upgraded", cluster=self.cluster.name, version=version, seconds=round(seconds, 2))
+        self.on_progress(RestartEvent("routers-ready", router_deployment(self.cluster.name), "router", seconds=seconds))
         restart(
-            self.kube,
             self.cluster,
-            self.credentials,
             self.options,
             workflow=self.workflow,
             on_progress=self._progress,
@@ -98,7 +87,7 @@ class RollingUpgrade:
         )
 
     def _require_version(self) -> None:
-        require_version(self.kube.cluster(self.cluster), str(self.target))
+        require_version(self.cluster.read(), str(self.target))
 
     def _stop_reason(self) -> str:
         """Check that spec.version is unchanged, then return the reason to stop, if any.
@@ -110,10 +99,10 @@ class RollingUpgrade:
 
     def verify(self) -> ClusterSnapshot:
         """Verify the group and return its snapshot. Raise WrongVersion if a server or Router has another version."""
-        snapshot = read_cluster(self.kube, self.cluster, self.credentials)
+        snapshot = read_cluster(self.cluster)
         if not snapshot.topology.is_whole:
             raise StepError(f"The group is degraded after the last server was upgraded: {snapshot.topology.summary()}")
-        versions = server_versions(snapshot.topology, self.credentials)
+        versions = server_versions(snapshot.topology, self.cluster.credentials)
         if mismatched := {pod: version for pod, version in versions.items() if version != self.target}:
             raise WrongVersion(self._describe_mismatch(mismatched))
         routers = self._router_versions(snapshot)
@@ -132,7 +121,7 @@ class RollingUpgrade:
         assert primary is not None  # `verify` has already checked that there is a primary.
         addresses = {str(pod["status"].get("podIP")): name_of(pod) for pod in snapshot.routers}
         try:
-            with primary.session(self.credentials) as connection:
+            with primary.session(self.cluster.credentials) as connection:
                 rows = query(connection, ROUTER_VERSIONS_SQL)
         except StepError as error:
             log("router-read-failed", why=str(error))
@@ -149,8 +138,8 @@ class RollingUpgrade:
         self.on_progress(progress)
         if progress.kind != "restarted":
             return
-        snapshot = read_cluster(self.kube, self.cluster, self.credentials)
-        version = server_versions(snapshot.topology, self.credentials).get(progress.pod)
+        snapshot = read_cluster(self.cluster)
+        version = server_versions(snapshot.topology, self.cluster.credentials).get(progress.pod)
         if version != self.target:
             raise WrongVersion(self._describe_mismatch({progress.pod: version}))
         log("member-upgraded", pod=progress.pod, version=str(version))
@@ -159,7 +148,7 @@ class RollingUpgrade:
         details = ", ".join(f"{pod} reports version {version}" for pod, version in versions.items())
         return (
             f"{details}, although its image tag is {self.target}. Check which version the image {self.target} "
-            f"contains (kubectl describe pod {next(iter(versions))} -n {self.kube.namespace})."
+            f"contains (kubectl describe pod {next(iter(versions))} -n {self.cluster.namespace})."
         )
 
     def _unrecoverable(self, pod: Object) -> str:

@@ -10,11 +10,10 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import is_ready, name_of
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks.cluster_lock import ClusterLock, read_annotation
 from steps.cluster.locks.record import rebuild_advice
 from steps.cluster.model.client import Kube
-from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.images import ROUTER_CONTAINER, has_run, resume_updates, tag, template_tag
 from steps.cluster.model.operator.names import router_deployment
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
@@ -43,7 +42,7 @@ class RollbackNotPossible(Refused):
     """An in-place rollback is impossible, because data files were upgraded or another client changed spec.version."""
 
 
-def set_version(kube: Kube, cluster: str, version: str, router: str | None) -> None:
+def set_version(cluster: ClusterHandle, version: str, router: str | None) -> None:
     """Set the version of the servers and Routers in the InnoDBCluster.
 
     Args:
@@ -52,23 +51,23 @@ def set_version(kube: Kube, cluster: str, version: str, router: str | None) -> N
     spec: dict[str, Any] = {"version": version}
     if router is not None:
         spec["router"] = {"version": router}
-    kube.patch_cluster(cluster, {"spec": spec})
+    cluster.patch({"spec": spec})
 
 
 def wait_for_operator(
-    kube: Kube, cluster: str, version: str, router: str | None, seconds: float, check: Callable[[], None] = lambda: None
+    cluster: ClusterHandle, version: str, router: str | None, seconds: float, check: Callable[[], None] = lambda: None
 ) -> None:
     """Wait until the operator has updated the pod templates to the given versions, or raise TimedOut.
 
     Args:
         check: Called before each attempt. If it raises, the wait ends.
     """
-    names = {"statefulsets": cluster, "deployments": router_deployment(cluster)}
+    names = {"statefulsets": cluster.name, "deployments": router_deployment(cluster.name)}
     expected = {"statefulsets": version, "deployments": router if router is not None else version}
     for _ in poll(seconds, interval=0.5):
         check()
-        servers = kube.get("statefulsets", cluster)
-        routers = kube.find("deployments", names["deployments"])
+        servers = cluster.kube.get("statefulsets", cluster.name)
+        routers = cluster.kube.find("deployments", names["deployments"])
         current_tags = {"statefulsets": template_tag(servers, SERVER_CONTAINER)}
         if routers is not None:
             current_tags["deployments"] = template_tag(routers, ROUTER_CONTAINER)
@@ -77,15 +76,13 @@ def wait_for_operator(
     details = ", ".join(f"{kind} {names[kind]} {found_tag or '(no tag)'}" for kind, found_tag in current_tags.items())
     raise TimedOut(
         f"The operator did not apply spec.version={version} within {seconds:.0f} s. The pod templates have: "
-        f"{details}. For the reason, see the events in kubectl describe innodbcluster {cluster} -n {kube.namespace}. "
-        "If the version is newer than the operator, upgrade the operator first."
+        f"{details}. For the reason, see the events in kubectl describe innodbcluster {cluster} "
+        f"-n {cluster.namespace}. If the version is newer than the operator, upgrade the operator first."
     )
 
 
 def wait_for_routers(
-    kube: Kube,
-    cluster: str,
-    credentials: Credentials,
+    cluster: ClusterHandle,
     version: str,
     *,
     seconds: float,
@@ -109,10 +106,10 @@ def wait_for_routers(
         return f"Routers of version {version} ready: {len(upgraded)} of {expected} ({len(snapshot.routers)} pods)"
 
     goal, deadline = f"{cluster}: Routers of version {version}", now() + seconds
-    wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)
+    wait_until(cluster, unmet, what=goal, deadline=deadline)
 
 
-def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> list[str]:
+def roll_back(cluster: ClusterHandle, lock: ClusterLock) -> list[str]:
     """Restore the version that a cluster had before an upgrade, and return a description of each change.
 
     Nothing is done if the cluster has been deleted.
@@ -125,7 +122,7 @@ def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> list[str]:
         Temporary: The rollback should be retried later.
         StepError: A member does not rejoin with the old version either.
     """
-    resource = kube.find_cluster(cluster)
+    resource = cluster.find()
     before = lock.previous_state
     if resource is None or not before.get("version") or resource.is_being_deleted:
         return []
@@ -135,22 +132,21 @@ def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> list[str]:
         raise RollbackNotPossible(
             f"spec.version of {cluster} is {current}, which this run did not set, so it was not changed."
         )
-    credentials = root_credentials(kube, resource)
     changes = []
-    _require_rollback_possible(kube.servers(cluster), before)
+    _require_rollback_possible(cluster.servers(), before)
     if current == str(before.get("target")) != old:
-        set_version(kube, cluster, old, router)
+        set_version(cluster, old, router)
         changes.append(f"spec.version set back to {old}")
-        log("version-restored", cluster=cluster, version=old)
-    wait_for_operator(kube, cluster, old, router, OPERATOR_SECONDS)
-    changes += _delete_broken(kube, read_cluster(kube, cluster, credentials), old)
-    if down := wait_for_members(kube, cluster, credentials, MEMBER_SECONDS):
-        return [*changes, _finish_without(kube, cluster, lock, old, down)]
-    changes += _restore_servers(kube, cluster, credentials, lock, old)
-    wait_for_routers(kube, cluster, credentials, router or old, seconds=ROUTERS_SECONDS)
+        log("version-restored", cluster=cluster.name, version=old)
+    wait_for_operator(cluster, old, router, OPERATOR_SECONDS)
+    changes += _delete_broken(cluster.kube, read_cluster(cluster), old)
+    if down := wait_for_members(cluster, MEMBER_SECONDS):
+        return [*changes, _finish_without(cluster, lock, old, down)]
+    changes += _restore_servers(cluster, lock, old)
+    wait_for_routers(cluster, router or old, seconds=ROUTERS_SECONDS)
     # Re-enable rolling updates last, so that the StatefulSet does not start replacing pods during the rollback.
-    resume_updates(kube, cluster)
-    log("upgrade-rolled-back", cluster=cluster, version=old)
+    resume_updates(cluster.kube, cluster.name)
+    log("upgrade-rolled-back", cluster=cluster.name, version=old)
     return changes
 
 
@@ -181,37 +177,35 @@ def _delete_broken(kube: Kube, snapshot: ClusterSnapshot, old: str) -> list[str]
     return [f"deleted pod {name}, which did not start" for name in deleted]
 
 
-def _finish_without(kube: Kube, cluster: str, lock: ClusterLock, old: str, down: list[str]) -> str:
+def _finish_without(cluster: ClusterHandle, lock: ClusterLock, old: str, down: list[str]) -> str:
     """Finish a rollback while members are down, and return advice. Raise StepError if a pod must still be replaced.
 
     Replacing a pod now would risk the quorum, and the StatefulSet replaces every pod of another revision as soon as its
     rolling updates are enabled.
     """
-    revision = (kube.get("statefulsets", cluster).get("status") or {}).get("updateRevision")
+    revision = (cluster.kube.get("statefulsets", cluster.name).get("status") or {}).get("updateRevision")
     outdated = [
         f"pod {name_of(pod)} must be replaced"
-        for pod in kube.servers(cluster)
+        for pod in cluster.servers()
         if tag(pod["spec"], SERVER_CONTAINER) != old or pod["metadata"]["labels"].get(REVISION_LABEL) != revision
     ]
     if outdated:
-        raise suspend_rollback(kube, cluster, lock.workflow, down, outdated)
-    resume_updates(kube, cluster)
-    log("upgrade-rolled-back", cluster=cluster, version=old)
-    return f"every pod has version {old}. {rebuild_advice(cluster, down).rstrip('.')}"
+        raise suspend_rollback(cluster, lock.workflow, down, outdated)
+    resume_updates(cluster.kube, cluster.name)
+    log("upgrade-rolled-back", cluster=cluster.name, version=old)
+    return f"every pod has version {old}. {rebuild_advice(cluster.name, down).rstrip('.')}"
 
 
-def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: ClusterLock, old: str) -> list[str]:
+def _restore_servers(cluster: ClusterHandle, lock: ClusterLock, old: str) -> list[str]:
     identities = {
         name_of(pod): server_instance(pod).uid if tag(pod["spec"], SERVER_CONTAINER) != old else SPARED
-        for pod in kube.servers(cluster)
+        for pod in cluster.servers()
     }
     remaining = [name for name, uid in identities.items() if uid != SPARED]
     if not remaining:
         return []
     restart(
-        kube,
         cluster,
-        credentials,
         # Allow downtime, because the user already had to accept it to upgrade a cluster of one or two servers.
         RestartOptions(method=Method.POD, original_identities=identities, allow_outage=True),
         workflow=lock.workflow,
@@ -229,27 +223,27 @@ def rollback_from_lock(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     if resource is None or read_annotation(resource) != lock:
         return
     try:
-        for change in roll_back(kube, cluster, lock):
+        for change in roll_back(ClusterHandle(kube, cluster), lock):
             log("change-undone", what=change)
     except RollbackNotPossible as error:
         log("rollback-refused", cluster=cluster, why=str(error))
 
 
-def try_rollback(kube: Kube, cluster: str, lock: ClusterLock) -> str:
+def try_rollback(cluster: ClusterHandle, lock: ClusterLock) -> str:
     """Roll back, and return a sentence that describes the result.
 
     If the rollback fails, the exit handler or `reap` retries it.
     """
     try:
-        changes = roll_back(kube, cluster, lock)
+        changes = roll_back(cluster, lock)
     except RollbackNotPossible as error:
         return str(error)
     except Temporary:
         raise
     except StepError as error:
-        log("rollback-failed", cluster=cluster, why=str(error))
+        log("rollback-failed", cluster=cluster.name, why=str(error))
         return f"{ROLLBACK_FAILED}: {error}"
-    snapshot = read_cluster(kube, cluster, root_credentials(kube, kube.cluster(cluster)))
+    snapshot = read_cluster(cluster)
     details = "; ".join(changes) or "nothing had been changed yet"
     return (
         f"The cluster was rolled back to {lock.previous_state['version']}: {details}. Group status: "

@@ -18,6 +18,7 @@ from steps.cluster.model import client
 from steps.cluster.model import options as shared
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.images import resume_updates, tags
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.model.options import resubmit
@@ -34,7 +35,7 @@ from steps.cluster.operations.switching import rules as switching
 from steps.cluster.operations.switching.review import SwitchReview, review_switch
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.activity.administrators import administrator_refusals
-from steps.cluster.state.waiting import ClusterSnapshot
+from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from steps.core.advice import Advice, Risk, offer_only
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import Refused, StepError
@@ -269,9 +270,7 @@ class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs
             allow_outage=True,  # The preflight has already required `allow-outage` for one or two servers.
         )
         self.upgrade = RollingUpgrade(
-            kube=self.kube,
-            cluster=self.cluster,
-            credentials=self.credentials,
+            cluster=self.handle,
             workflow=self.workflow,
             target=found.target,
             router=None if found.state.get("router") is None else str(found.target),
@@ -287,7 +286,7 @@ class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs
         resume_updates(self.kube, self.cluster)
 
     def roll_back(self) -> str:
-        outcome = try_rollback(self.kube, self.cluster, self.held.lock)
+        outcome = try_rollback(self.handle, self.held.lock)
         if outcome.startswith(ROLLBACK_FAILED):
             self.held.keep()
         return outcome
@@ -297,7 +296,7 @@ class UpgradeCluster(MeasuredChange[UpgradeClusterOptions, UpgradeClusterOutputs
         old, target = str(found.state.get("version")), str(found.target)
         versions = []
         with suppress(StepError):  # Still return the other outputs if the versions cannot be read.
-            topology = self.group.snapshot().topology
+            topology = read_cluster(self.handle).topology
             versions = sorted({str(version) for version in server_versions(topology, self.credentials).values()})
         lines = [f"{self.cluster}: {old} -> {', '.join(versions) or '?'}"]
         if not self.verified:
@@ -344,7 +343,7 @@ def _preflight(
 ) -> tuple[UpgradePlan, ClusterSnapshot]:
     backups = None if request.backup_max_age is None else catalog_or_error()
     credentials = root_credentials(kube, resource)
-    plan, snapshot = preflight(kube, resource.name, credentials, request, backups, workflow)
+    plan, snapshot = preflight(ClusterHandle(kube, resource.name, credentials), request, backups, workflow)
     if plan.needs_election and not plan.path.refused:
         plan = replace(plan, refusals=(*plan.refusals, *administrator_refusals(snapshot.topology, credentials)))
     return plan, snapshot

@@ -22,6 +22,7 @@ from steps.backups.sealed_report import SEALED, SEALED_HELP, how_to_open, must_s
 from steps.clients.mysql.connection import query
 from steps.cluster.model import client
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.declare import artifact, step
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -54,7 +55,7 @@ def verify_checks(namespace: str, order: Path) -> VerifyChecksOutputs:
         closing(request.location.open(request.parallel + 8)) as bucket,
         watching_server(kube, request, now()) as check_server,
     ):
-        target = Target(wait_for_primary(kube, request.scratch, credentials), credentials)
+        target = Target(wait_for_primary(ClusterHandle(kube, request.scratch, credentials)), credentials)
         with read_lease(bucket, request.backup, request.run, lingers=True):
             result = check_data(request, S3Source(bucket, backup_prefix(request.backup)), target)
         problems = [problem for table in result.tables for problem in table.bad]

@@ -28,6 +28,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import server_addresses
 from steps.core.declare import artifact, step
 from steps.core.errors import StepError, Temporary
@@ -53,7 +54,7 @@ def verify_replay(namespace: str, order: Path) -> VerifyReplayOutputs:
     request = load_request(order)
     kube = client.connect(namespace)
     credentials = root_credentials(kube, kube.cluster(request.scratch))
-    primary = wait_for_primary(kube, request.scratch, credentials)
+    primary = wait_for_primary(ClusterHandle(kube, request.scratch, credentials))
     scratch = Target(primary, credentials, is_only_server=request.servers == 1)
     options = CompareOptions(server=request.compare_server, parallel=request.parallel, rate_limit=request.rate_limit)
     with closing(request.location.open()) as bucket, read_lease(bucket, request.backup, request.run, lingers=True):

@@ -15,6 +15,7 @@ from steps.backups.scratch.records import (
 from steps.clients.kube.errors import Forbidden
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.restores.state import read_restores
 from steps.core.declare import artifact, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary, VerdictInvalid
@@ -61,5 +62,5 @@ def _has_begun(kube: Kube, request: VerificationRequest) -> bool:
     """Return whether an earlier attempt of this step has begun the restore."""
     if request.is_physical:  # This step creates the cluster for a physical backup.
         return kube.find_cluster(request.scratch) is not None
-    with find_primary(kube, request.scratch).session() as connection:
+    with find_primary(ClusterHandle(kube, request.scratch)).session() as connection:
         return bool(read_restores(connection))

@@ -28,7 +28,7 @@ from steps.clients.kube.config_maps import config_map_data
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectNotFound
 from steps.cluster.model import client
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.policy.declared import with_declared
 from steps.core.declare import TargetOptions, artifact, option_field, parameter, step
@@ -124,7 +124,8 @@ def verify_prepare(options: VerifyPrepareOptions) -> VerifyPrepareOutputs:
     kube = client.connect(namespace)
     # Reject an invalid duration now, rather than after the restore.
     budgets = [None if text is None else parse_duration(text) for text in (options.max_rto, options.max_age)]
-    queries_from, user_queries = ("", []) if options.mode == "objects" else read_queries(kube, cluster, options.queries)
+    handle = ClusterHandle(kube, cluster)
+    queries_from, user_queries = ("", []) if options.mode == "objects" else read_queries(handle, options.queries)
     run = os.environ.get("TIPHYS_WORKFLOW") or f"by-hand-{os.getpid()}"
     location = options.location(namespace)
     with closing(location.open(4)) as bucket:
@@ -148,7 +149,7 @@ def verify_prepare(options: VerifyPrepareOptions) -> VerifyPrepareOutputs:
             max_age=budgets[1],
             queries_from=queries_from,
             questions=tuple(user_queries),
-            binlogs=options.mode == "full" and _has_archive(kube, bucket, cluster, location),
+            binlogs=options.mode == "full" and _has_archive(handle, bucket, location),
             compare=options.compare,
             compare_server=options.compare_server or "",
             rate_limit=options.rate_limit,
@@ -189,17 +190,17 @@ def check_comparison(cluster: str, mode: str, compare: str, server: str | None, 
         )
 
 
-def _has_archive(kube: Kube, bucket: Bucket, cluster: str, location: Location) -> bool:
+def _has_archive(cluster: ClusterHandle, bucket: Bucket, location: Location) -> bool:
     if location.parameters:
         return bool(bucket.folders(f"{FOLDER}/{location.namespace}/{cluster}/"))
-    return has_archive(kube, bucket, cluster)
+    return has_archive(cluster, bucket)
 
 
-def has_archive(kube: Kube, bucket: Bucket, cluster: str) -> bool:
+def has_archive(cluster: ClusterHandle, bucket: Bucket) -> bool:
     """Return whether binlog archiving is enabled for a cluster. For a deleted cluster, check for an archive in S3."""
-    if (found := kube.find_cluster(cluster)) is None:
-        return bool(bucket.folders(f"{FOLDER}/{kube.namespace}/{cluster}/"))
-    return with_declared(kube, found).labels.get(BINLOGS_LABEL) == "on"
+    if (found := cluster.find()) is None:
+        return bool(bucket.folders(f"{FOLDER}/{cluster.namespace}/{cluster}/"))
+    return with_declared(cluster.kube, found).labels.get(BINLOGS_LABEL) == "on"
 
 
 def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False) -> Manifest | str:
@@ -270,18 +271,18 @@ def with_manifest(request: VerificationRequest, manifest: Manifest | str) -> Ver
     )
 
 
-def read_queries(kube: Kube, cluster: str, name: str | None) -> tuple[str, list[UserQuery]]:
+def read_queries(cluster: ClusterHandle, name: str | None) -> tuple[str, list[UserQuery]]:
     """Return the name of the ConfigMap with the user's queries ("" if there is none), and the queries.
 
     Raises:
         BadParameters: The named ConfigMap does not exist or has no queries, or a key or query is invalid.
     """
-    config_map_name = name or cluster + verify_queries.SUFFIX
-    found = kube.find("configmaps", config_map_name)
+    config_map_name = name or cluster.name + verify_queries.SUFFIX
+    found = cluster.kube.find("configmaps", config_map_name)
     if found is None:
         if name:
             raise BadParameters(
-                f"There is no ConfigMap {name} in namespace {kube.namespace}. Create it, or omit `queries`."
+                f"There is no ConfigMap {name} in namespace {cluster.namespace}. Create it, or omit `queries`."
             )
         return "", []
     queries = verify_queries.parse_queries(config_map_data(found), f"ConfigMap {config_map_name}")

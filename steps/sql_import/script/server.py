@@ -19,6 +19,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.locks import journal
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model import client
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import StepError
 from steps.core.log import log
 
@@ -78,22 +79,22 @@ def script_connection(server: Target, admin: Connection, schema: str) -> Iterato
 
 
 @contextmanager
-def scratch_on_demand(kube: client.Kube, bucket: Bucket, cluster: str, workflow: str) -> Iterator[Scratch]:
+def scratch_on_demand(cluster: ClusterHandle, bucket: Bucket, workflow: str) -> Iterator[Scratch]:
     """Yield the means to start a scratch cluster. If the step is killed, the exit handler or `reap` removes it."""
-    name = scratch_cluster.scratch_name(cluster, workflow)
+    name = scratch_cluster.scratch_name(cluster.name, workflow)
 
     def start(version: str) -> Target:
-        journal.add(kube, cluster, ClusterLock(workflow, ImportDump.runbook, now()))
-        scratch_cluster.remove(kube, name, workflow)  # An earlier attempt may have run a part of the script.
-        request = VerificationRequest(workflow, kube.namespace, cluster, "", "", "script", now(), scratch=name)
-        scratch_cluster.start_scratch(kube, replace(request, server_version=version), workflow)
-        return find_primary(kube, name)
+        journal.add(cluster, ClusterLock(workflow, ImportDump.runbook, now()))
+        scratch_cluster.remove(cluster.kube, name, workflow)  # An earlier attempt may have run a part of the script.
+        request = VerificationRequest(workflow, cluster.namespace, cluster.name, "", "", "script", now(), scratch=name)
+        scratch_cluster.start_scratch(cluster.kube, replace(request, server_version=version), workflow)
+        return find_primary(ClusterHandle(cluster.kube, name))
 
     try:
-        yield Scratch(start, ImportDump(bucket, kube.namespace, workflow))
+        yield Scratch(start, ImportDump(bucket, cluster.namespace, workflow))
     finally:
         try:
-            remove_recorded(kube, workflow)
+            remove_recorded(cluster.kube, workflow)
         except StepError as error:
             log("warning-given", message=f"The CronWorkflow reap will remove the scratch cluster {name}. {error}")
 

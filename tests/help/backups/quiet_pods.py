@@ -16,6 +16,7 @@ from steps.backups.binlogs.members import MemberLog
 from steps.clients.kube import heartbeat, variables
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.operations import join_guard_event
 from steps.cluster.state import login, topology
@@ -83,7 +84,7 @@ class QuietPods(ExitStack, polling.Clock):
 
     def guard(self):
         """Return the guard's outputs if it has ended."""
-        return self._run(lambda: guard_step._guard(self._kube, "shop", str))
+        return self._run(lambda: guard_step._guard(ClusterHandle(self._kube, "shop"), str))
 
     def count_archiver(self):
         self.requests.clear()

@@ -6,6 +6,7 @@ from typing import Any
 
 from steps.clients.mysql.connection import close, connect, query
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import read_topology
 from tests.help.drills.journal import make_book
 from tests.help.local.apiserver import object_of
@@ -79,7 +80,7 @@ class Kubelet(threading.Thread):
 
     def primary_address(self) -> str:
         """Return the primary's address."""
-        return eventually(lambda: read_topology(self.kube, "demo").primary, "a primary").address
+        return eventually(lambda: read_topology(ClusterHandle(self.kube, "demo")).primary, "a primary").address
 
     def query_one(self, address: str, sql: str, *values: str) -> str:
         connection = connect(address, 3306, ROOT)
@@ -113,6 +114,6 @@ def started(kubelet: Kubelet) -> dict[str, int]:
 
 
 def primary(kube: Kube) -> str:
-    found = read_topology(kube, "demo").primary
+    found = read_topology(ClusterHandle(kube, "demo")).primary
     assert found is not None
     return found.pod

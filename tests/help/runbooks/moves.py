@@ -15,6 +15,7 @@ from steps.clients.mysql.connection import session
 from steps.cluster.health.move import check_move
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.move_record import last_move, store
 from steps.cluster.state.move_channel import CHANNEL
 from steps.cluster.state.restores.recovery import remove_channel
@@ -115,7 +116,7 @@ class Sides:
         return Ledger(*((each.address, 3306) for each in (self.source, *self.members)), rate=rate)
 
     def finding(self):
-        (found,) = check_move(read_cluster(self.kube, "demo", ROOT), ROOT, 30)
+        (found,) = check_move(read_cluster(ClusterHandle(self.kube, "demo", ROOT)), ROOT, 30)
         return found
 
     def set_secret(self, **changes):
@@ -125,7 +126,7 @@ class Sides:
 
     def reset(self):
         if lock := cluster_lock.read(self.kube.cluster("demo")):
-            cluster_lock.release(self.kube, "demo", lock.workflow)
+            cluster_lock.release(ClusterHandle(self.kube, "demo"), lock.workflow)
         store(self.kube, self.kube.cluster("demo"), None)
         with session(self.target.address, 3306, ROOT) as connection:
             remove_channel(connection, CHANNEL)

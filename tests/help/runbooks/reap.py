@@ -6,6 +6,7 @@ import pytest
 
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.runbooks.reap.step import reap
 from tests.help.drills.journal import make_book
 from tests.help.local.apiserver import ApiServer
@@ -27,7 +28,9 @@ def drilled(kube: Kube, name: str) -> None:
     spec = {"secretName": "root", "instances": 3}
     manifest = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": {"name": name}, "spec": spec}
     kube.create("innodbclusters", manifest)
-    cluster_lock.acquire(kube, name, cluster_lock.ClusterLock(f"drill-of-{name}", FAULT, cluster_lock.now()))
+    cluster_lock.acquire(
+        ClusterHandle(kube, name), cluster_lock.ClusterLock(f"drill-of-{name}", FAULT, cluster_lock.now())
+    )
 
 
 def noted(kube: Kube) -> list[str]:

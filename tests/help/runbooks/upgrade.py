@@ -8,6 +8,7 @@ import pytest
 
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.images import STRATEGY_ANNOTATION, tags, template_tag
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.operations.restarts import restart
@@ -88,8 +89,8 @@ def platform(group: list[Server], kube: Kube, monkeypatch: pytest.MonkeyPatch) -
     before = signal.getsignal(signal.SIGTERM)
     yield simulator
     signal.signal(signal.SIGTERM, before)
-    eventually(lambda: read_topology(kube, "demo").is_whole, "all members to be ONLINE", interval=0.2)
-    cluster_lock.release(kube, "demo", RUN)
+    eventually(lambda: read_topology(ClusterHandle(kube, "demo")).is_whole, "all members to be ONLINE", interval=0.2)
+    cluster_lock.release(ClusterHandle(kube, "demo"), RUN)
     simulator.stop()
 
 
@@ -111,4 +112,4 @@ def assert_settled(kube: Kube, version: str) -> None:
     assert servers["spec"]["updateStrategy"] == ROLLING and template_tag(servers, SERVER_CONTAINER) == version
     assert STRATEGY_ANNOTATION not in (servers["metadata"].get("annotations") or {})
     assert cluster_lock.read(kube.cluster("demo")) is None
-    assert read_topology(kube, "demo").is_whole
+    assert read_topology(ClusterHandle(kube, "demo")).is_whole

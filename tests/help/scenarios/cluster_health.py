@@ -9,6 +9,7 @@ from steps.clients.kube.pods import is_ready, name_of, why_not_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import Topology, read_topology
 from steps.cluster.state.waiting import read_cluster
 from steps.core.polling import poll
@@ -20,7 +21,7 @@ LINES = 5
 
 
 def topology(platform: Platform, cluster: str) -> Topology:
-    return read_topology(platform.kube, cluster)
+    return read_topology(ClusterHandle(platform.kube, cluster))
 
 
 def pending_work(platform: Platform, cluster: str) -> str:
@@ -28,7 +29,9 @@ def pending_work(platform: Platform, cluster: str) -> str:
 
     Stopping a server is safe once all members are ONLINE and Ready, and the operator has finished configuring them.
     """
-    snapshot = read_cluster(platform.kube, cluster, root_credentials(platform.kube, platform.kube.cluster(cluster)))
+    snapshot = read_cluster(
+        ClusterHandle(platform.kube, cluster, root_credentials(platform.kube, platform.kube.cluster(cluster)))
+    )
     if not snapshot.topology.is_whole:
         return snapshot.topology.summary()
     not_ready = [f"pod {name_of(pod)} {why_not_ready(pod)}" for pod in snapshot.servers if not is_ready(pod)]

@@ -11,6 +11,7 @@ from unittest import mock
 from steps.backups.restoring.stored_request import ANNOTATION as RESTORE_ANNOTATION
 from steps.clients.mysql import connection
 from steps.cluster.locks.record import read_annotation
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.operations.join_guard import guarding_joins
 from steps.cluster.operations.join_guard_event import reconcile_guard_events
@@ -39,7 +40,7 @@ def guarding_all_clusters(kube):
             guards.pop(name).close()
         for name in names - guards.keys():
             guards[name] = ExitStack()
-            guards[name].enter_context(guarding_joins(kube, name))
+            guards[name].enter_context(guarding_joins(ClusterHandle(kube, name)))
 
     def run():
         while not stopped.wait(5):
@@ -49,7 +50,7 @@ def guarding_all_clusters(kube):
                 for each in groups:
                     is_idle = read_annotation(each) is None and RESTORE_ANNOTATION not in each.annotations
                     if each.labels.get(JOIN_GUARD) == "on" and is_idle:
-                        reconcile_guard_events(kube, each.name)
+                        reconcile_guard_events(ClusterHandle(kube, each.name))
         keep_only(set())
 
     thread = threading.Thread(target=run, daemon=True)

@@ -16,6 +16,7 @@ from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.resources import spec_fragment
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from steps.cluster.operations.join_guard import guarding_joins
@@ -57,7 +58,7 @@ def limited_cluster(platform: Platform, name: str, servers: int = 3, *, memory: 
         kube.create("secrets", root_secret(name, new_password()))
         kube.create("innodbclusters", manifest)
         stack.callback(kube.delete, "innodbclusters", name)
-        with guarding_joins(kube, name):  # As deploy-cluster does.
+        with guarding_joins(ClusterHandle(kube, name)):  # As deploy-cluster does.
             wait_until_healthy(platform, name, 600)
         yield name
 
@@ -169,7 +170,7 @@ def unfinished_rollback(platform: Platform, cluster: str, pod: str) -> str:
     while (lock := lock_of(platform, cluster)) is None:
         assert not lookup(platform.kube.get("workflows", run), "status", "finishedAt"), f"{run} took no lock"
     platform.ended(run)
-    acquire_lock(platform.kube, cluster, waiting(lock, [pod], others_done=False))
+    acquire_lock(ClusterHandle(platform.kube, cluster), waiting(lock, [pod], others_done=False))
     return run
 
 

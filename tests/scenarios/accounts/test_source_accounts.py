@@ -8,6 +8,7 @@ import pytest
 from steps.backups.physical.seeding.recipient import accepts
 from steps.clients.mysql.connection import query
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.state.primary import primary_session
 from tests.help.backups.keys import retire_key
@@ -42,7 +43,7 @@ def delete(kube, cluster):
 def shop(platform):
     platform.succeeds("deploy-cluster", cluster=SOURCE, servers=1, routers=1)
     kube = platform.kube
-    with primary_session(kube, SOURCE, root_credentials(kube, kube.cluster(SOURCE))) as connection:
+    with primary_session(ClusterHandle(kube, SOURCE, root_credentials(kube, kube.cluster(SOURCE)))) as connection:
         query(connection, "CREATE SCHEMA shop")
         query(connection, "CREATE TABLE shop.orders (id INT PRIMARY KEY)")
         query(connection, "CREATE USER %s IDENTIFIED BY %s", [LOOKALIKE.user, LOOKALIKE.password])

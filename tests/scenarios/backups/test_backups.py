@@ -13,6 +13,7 @@ from steps.backups.restoring.primary import wait_for_primary
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.runbooks.load_sample_data.data import TABLES
 from tests.help.application.clients import ALL_HABITS, BLOCKED_SECONDARIES, Habit
@@ -65,7 +66,9 @@ class Backup:
 def run_sql(platform: Platform, cluster: str, sql: str) -> list[tuple[object, ...]]:
     """Run one statement on a cluster's primary."""
     credentials = root_credentials(platform.kube, platform.kube.cluster(cluster))
-    with session(wait_for_primary(platform.kube, cluster, credentials), SERVER_PORT, credentials) as connection:
+    with session(
+        wait_for_primary(ClusterHandle(platform.kube, cluster, credentials)), SERVER_PORT, credentials
+    ) as connection:
         return query(connection, sql)
 
 

@@ -8,6 +8,7 @@ import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import read_topology
 from tests.help.scenarios.platform_run import Platform
 
@@ -20,7 +21,7 @@ SUMS = "CHECKSUM TABLE " + ", ".join(f"{SCHEMA}.{table}" for table in TABLES)
 
 def members(platform: Platform, cluster: str, sql: str) -> list[list[Any]]:
     """Return a query's result from each member, starting with the primary."""
-    group = read_topology(platform.kube, cluster)
+    group = read_topology(ClusterHandle(platform.kube, cluster))
     assert group.primary is not None
     credentials = root_credentials(platform.kube, platform.kube.cluster(cluster))
     found = []
@@ -31,7 +32,7 @@ def members(platform: Platform, cluster: str, sql: str) -> list[list[Any]]:
 
 
 def on_primary(platform: Platform, cluster: str, *statements: str) -> None:
-    group = read_topology(platform.kube, cluster)
+    group = read_topology(ClusterHandle(platform.kube, cluster))
     assert group.primary is not None
     credentials = root_credentials(platform.kube, platform.kube.cluster(cluster))
     with session(group.primary.address, SERVER_PORT, credentials) as connection:
@@ -59,7 +60,7 @@ def test_operator_backup_can_be_restored_by_the_runbook_and_by_initdb(platform: 
         logged = platform.logs(backup)
         assert "mysqlbackup-created" in logged and "dump-verified" in logged
         source = next(line for line in logged.splitlines() if "status=Completed" in line)
-        primary = read_topology(platform.kube, demo).primary
+        primary = read_topology(ClusterHandle(platform.kube, demo)).primary
         assert primary is not None and f"{primary.pod}." not in source, "the backup must read from a secondary"
         assert base64.b64decode(platform.kube.get("secrets", "tiphys-s3")["data"]["secretKey"]).decode() not in logged
         assert platform.kube.all("mysqlbackups") == [] and platform.kube.find("secrets", f"{name}-s3") is None

@@ -7,6 +7,7 @@ import pytest
 from steps.clients.kube.pods import is_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import Topology
 from steps.cluster.state.waiting import ClusterSnapshot, read_cluster
 from tests.help.scenarios.cluster_health import ledgers, lock_of, topology, wait_until_healthy
@@ -17,7 +18,9 @@ TRIES = 5
 
 
 def snapshot(platform: Platform, cluster: str) -> ClusterSnapshot:
-    return read_cluster(platform.kube, cluster, root_credentials(platform.kube, platform.kube.cluster(cluster)))
+    return read_cluster(
+        ClusterHandle(platform.kube, cluster, root_credentials(platform.kube, platform.kube.cluster(cluster)))
+    )
 
 
 def promote_unregistered_member(platform: Platform, cluster: str) -> str:

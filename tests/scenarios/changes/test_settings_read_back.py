@@ -3,6 +3,7 @@
 import pytest
 
 from steps.cluster.model.config import stored
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.server_container import crash_count
 from tests.help.scenarios.cluster_health import wait_until_healthy
 from tests.help.scenarios.platform_run import wait_for
@@ -24,13 +25,13 @@ def cluster(platform):
 
 def store(platform, line):
     """Store a line without any check."""
-    files = stored.read(platform.kube, NAME)
+    files = stored.read(ClusterHandle(platform.kube, NAME))
     edited = stored.StoredConfig(f"{files.mycnf or '[mysqld]'}\n{line}\n", f"{files.config_map}\n[mysqld]\n{line}\n")
-    stored.write(platform.kube, NAME, edited, [files])
+    stored.write(ClusterHandle(platform.kube, NAME), edited, [files])
 
 
 def stored_text(platform):
-    files = stored.read(platform.kube, NAME)
+    files = stored.read(ClusterHandle(platform.kube, NAME))
     return f"{files.mycnf}{files.config_map}"
 
 

@@ -14,6 +14,7 @@ from steps.clients.kube.pods import is_ready
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from tests.help import PROJECT
 from tests.help.scenarios.cluster_health import topology, wait_until_healthy
 from tests.help.scenarios.platform_run import Platform, wait_for
@@ -47,7 +48,7 @@ def dirty(platform: Platform, cluster: str) -> Iterator[str]:
             query(connection, statement)
 
     cordon.cordon(kube, node, cordon.Cordon(RUN, kube.namespace, cluster_lock.now()))
-    cluster_lock.acquire(kube, cluster, cluster_lock.ClusterLock(RUN, "switchover", cluster_lock.now()))
+    cluster_lock.acquire(ClusterHandle(kube, cluster), cluster_lock.ClusterLock(RUN, "switchover", cluster_lock.now()))
     sql("CREATE SCHEMA tiphys")
     os.kill(process, signal.SIGSTOP)
     try:
@@ -55,7 +56,7 @@ def dirty(platform: Platform, cluster: str) -> Iterator[str]:
     finally:
         os.kill(process, signal.SIGCONT)
         sql("DROP SCHEMA tiphys")
-        cluster_lock.release(kube, cluster, RUN)
+        cluster_lock.release(ClusterHandle(kube, cluster), RUN)
         cordon.release(kube, node, RUN)
 
 

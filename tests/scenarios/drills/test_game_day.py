@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import read_topology
 from tests.help.scenarios.platform_run import Platform
 from tests.help.scenarios.run_steps import step_phases
@@ -36,4 +37,4 @@ def test_game_day_runs_drills_in_order_and_writes_a_combined_report(
     for file in ("drills/01-switchover.html", "drills/02-router-kill.html"):
         assert f'href="{file}"' in page and "acknowledged" in (tmp_path / file).read_text()
     assert [trend["runs"][-1]["run"] for trend in report["trends"]] == runs
-    assert read_topology(platform.kube, demo).is_whole
+    assert read_topology(ClusterHandle(platform.kube, demo)).is_whole

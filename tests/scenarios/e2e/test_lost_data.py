@@ -8,6 +8,7 @@ import pytest
 
 from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, SERVER_PORT, query, session
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.topology import server_addresses
@@ -28,7 +29,7 @@ COPYING = "SELECT 1 FROM performance_schema.clone_progress WHERE stage = 'FILE C
 def kill_during_clone(subject, pod):
     """Slow down the next clone into a pod, and kill its server while it receives files."""
     kube = subject.kube
-    login = operator_login(kube, subject.name, root_credentials(kube, kube.cluster(subject.name)))
+    login = operator_login(ClusterHandle(kube, subject.name), root_credentials(kube, kube.cluster(subject.name)))
 
     def pid_file_of_recipient():
         if not (address := server_addresses(kube.servers(subject.name)).get(pod)):

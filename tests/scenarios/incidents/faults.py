@@ -11,6 +11,7 @@ from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.operations.join_guard_event import reconcile_guard_events
 from steps.core.errors import StepError
@@ -124,7 +125,7 @@ def shifted_member(site):
 
     site.kube.label("innodbclusters", site.name, {JOIN_GUARD: "off"})
     try:
-        assert not reconcile_guard_events(site.kube, site.name)
+        assert not reconcile_guard_events(ClusterHandle(site.kube, site.name))
         site.pause_operator()
         assert any(is_shifted() for _ in range(6))
     finally:
@@ -246,7 +247,9 @@ def deleted_claim(site):
 
 def stale_lock(site):
     site.stack.enter_context(postponed(site.kube, "reap"))
-    acquire_lock(site.kube, site.name, ClusterLock("deleted-run", "switch-primary", "2026-01-01T00:00:00+00:00"))
+    acquire_lock(
+        ClusterHandle(site.kube, site.name), ClusterLock("deleted-run", "switch-primary", "2026-01-01T00:00:00+00:00")
+    )
     yield
     assert not lock_of(site.platform, site.name)
 

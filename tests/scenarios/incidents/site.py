@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.restarts.soundness import unsound_members
 from steps.cluster.state.operator.accounts import operator_login
 from steps.cluster.state.topology import read_topology, server_addresses
@@ -38,7 +39,7 @@ class Site:
     def __init__(self, platform, name):
         self.platform, self.kube, self.name = platform, platform.kube, name
         root = root_credentials(self.kube, self.kube.cluster(name))
-        self.admin = replace(operator_login(self.kube, name, root), eventual=True, waits_if_full=True)
+        self.admin = replace(operator_login(ClusterHandle(self.kube, name), root), eventual=True, waits_if_full=True)
         self.ids, self.acknowledged = itertools.count(1), set()
         self.find_roles()
         self.sql(self.primary, *SETUP)
@@ -111,7 +112,7 @@ class Site:
         writer.result()
 
     def topology(self):
-        return read_topology(self.kube, self.name, credentials=self.admin)
+        return read_topology(ClusterHandle(self.kube, self.name, self.admin))
 
     def synchronize(self):
         [(executed,)] = self.sql(self.topology().primary.pod, "SELECT @@gtid_executed")

@@ -8,6 +8,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.operations.join_guard_event import reconcile_guard_events
 from tests.help.orchestration.notify import receiving, secret
@@ -97,7 +98,9 @@ class Sites:
             if kind in CLUSTERS:
                 self.stack.enter_context(limited_cluster(self.platform, name, **CLUSTERS[kind]))
                 self.platform.kube.label("innodbclusters", name, {JOIN_GUARD: "on"})  # As deploy-cluster does.
-                wait_for(lambda: not reconcile_guard_events(self.platform.kube, name), "the guard's events")
+                wait_for(
+                    lambda: not reconcile_guard_events(ClusterHandle(self.platform.kube, name)), "the guard's events"
+                )
             else:
                 self.platform.succeeds("deploy-cluster", cluster=name, routers=1, mycnf=UNSYNCED)
                 self.stack.callback(self.platform.kube.delete, "innodbclusters", name)

@@ -13,6 +13,7 @@ import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.operations.join_guard_event import reconcile_guard_events
 from steps.cluster.state.topology import executed_gtids, read_topology, server_addresses
@@ -46,7 +47,7 @@ class Site:
     def whole(self):
         def read():
             with suppress(StepError):
-                topology = read_topology(self.kube, NAME)
+                topology = read_topology(ClusterHandle(self.kube, NAME))
                 return topology if topology.is_whole else None
 
         return wait_for(read, "three ONLINE members", 300)
@@ -84,7 +85,10 @@ class Site:
         """Restart everything, with one member ahead of the others. Return the new primary and whether all agree."""
         members = self.whole().members
         # The operator cannot restart a group from a member that it has not yet added to the metadata.
-        wait_for(lambda: not read_cluster(self.kube, NAME, self.root).pending.reasons(), "the operator to finish")
+        wait_for(
+            lambda: not read_cluster(ClusterHandle(self.kube, NAME, self.root)).pending.reasons(),
+            "the operator to finish",
+        )
         survivor = next(each for each in members if each.pod == f"{NAME}-{ahead}")
         for member in members:
             if member != survivor:
@@ -124,7 +128,7 @@ def test_default_cluster_survives_full_restarts_that_an_unguarded_one_does_not()
             api = UserClient(address(str(platform.home / "kubeconfig"), None))
             assert remove_guard_events(api, guarded_clusters(api), 120) == []  # As `tiphys uninstall` does.
             assert site.events() == [[]] * 3
-            assert reconcile_guard_events(platform.kube, NAME) == []
+            assert reconcile_guard_events(ClusterHandle(platform.kube, NAME)) == []
             platform.kube.label("innodbclusters", NAME, {JOIN_GUARD: None})
             platform.run_schedule("reap")
             assert site.events() == [[]] * 3

@@ -4,6 +4,7 @@ import pytest
 
 from steps.clients.mysql.connection import query, session
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.operations.restarts.soundness import unsound_members
 from steps.cluster.state.join_guard import LAST_CERTIFIED_SQL, read_guard_event
@@ -17,7 +18,7 @@ TAGGED = "SELECT SUBSTRING_INDEX(@@global.gtid_executed, ':mysqlsh:', -1)"
 
 def test_label_protects_the_operators_rejoin_until_it_is_removed(platform, demo):
     kube = platform.kube
-    root, topology = root_credentials(kube, kube.cluster(demo)), read_topology(kube, demo)
+    root, topology = root_credentials(kube, kube.cluster(demo)), read_topology(ClusterHandle(kube, demo))
     kube.label("innodbclusters", demo, {JOIN_GUARD: "on"})
     try:
         live = f"tiphys.dev/template=guard-joins,tiphys.dev/cluster={demo},workflows.argoproj.io/completed!=true"
@@ -31,8 +32,8 @@ def test_label_protects_the_operators_rejoin_until_it_is_removed(platform, demo)
             eventually(lambda: len(query(primary, VIEW_SQL)) == 2, seconds=120)
             eventually(lambda: len(query(primary, VIEW_SQL)) == 3, seconds=180, interval=0.02)
             assert "mysqlsh" not in query(primary, LAST_CERTIFIED_SQL)[0][0] and query(primary, TAGGED) != tagged
-        wait_for(lambda: read_topology(kube, demo).is_whole, "the rejoin")
-        assert unsound_members(read_topology(kube, demo), root) == {}
+        wait_for(lambda: read_topology(ClusterHandle(kube, demo)).is_whole, "the rejoin")
+        assert unsound_members(read_topology(ClusterHandle(kube, demo)), root) == {}
     finally:
         kube.label("innodbclusters", demo, {JOIN_GUARD: None})
     assert platform.ended(run).phase == "Succeeded"
@@ -43,4 +44,4 @@ def test_label_protects_the_operators_rejoin_until_it_is_removed(platform, demo)
 
 def guard_events(kube, name):
     root = root_credentials(kube, kube.cluster(name))
-    return sum(read_guard_event(member, root).exists for member in read_topology(kube, name).members)
+    return sum(read_guard_event(member, root).exists for member in read_topology(ClusterHandle(kube, name)).members)

@@ -14,6 +14,7 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.pods import why_not_ready
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import ClusterLock
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.names import data_claim
 from steps.core.errors import StepError
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
@@ -101,7 +102,7 @@ def test_pod_in_terminating_is_released_and_a_foreign_lock_is_restored(outages: 
     kube.delete("pods", damaged, grace_seconds=1)
     wait_for(lambda: "blocked by the finalizer" in why_not_ready(kube.get("pods", damaged)), "the pod to be overdue")
     foreign = ClusterLock("by-hand", "scale-cluster", "2026-01-01T00:00:00+00:00", {}, "2999-01-01T00:00:00+00:00")
-    acquire_lock(kube, NAME, foreign)
+    acquire_lock(ClusterHandle(kube, NAME), foreign)
     try:
         refused = outages.platform.run("repair-cluster", cluster=NAME, dry_run="false")
         assert refused.phase == "Failed" and f"the old volume of {damaged}" in outages.platform.logs(refused)

@@ -14,6 +14,7 @@ import pytest
 
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.operator.accounts import operator_login
 from steps.core import polling
 from steps.core.errors import StepError, TimedOut
@@ -35,7 +36,7 @@ COPIED_SQL = "SELECT data FROM performance_schema.clone_progress WHERE stage = '
 
 def sql(platform, pod, *statements):
     kube = platform.kube
-    login = operator_login(kube, NAME, root_credentials(kube, kube.cluster(NAME)))
+    login = operator_login(ClusterHandle(kube, NAME), root_credentials(kube, kube.cluster(NAME)))
     with session(kube.get("pods", pod)["status"]["podIP"], SERVER_PORT, login) as connection:
         return [query(connection, statement) for statement in statements][-1]
 

@@ -8,6 +8,7 @@ import pytest
 from steps.backups.scratch.cluster import scratch_name
 from steps.clients.mysql.connection import query
 from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import ENVIRONMENT_LABEL
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.help.scenarios.cluster_health import topology
@@ -52,11 +53,11 @@ def held_before_swap(platform, run):
     """
     kube = platform.kube
     wait_for(lambda: journal.find(kube, run), "the recovery to start")
-    cluster_lock.acquire(kube, CLUSTER, cluster_lock.ClusterLock("other", "test", cluster_lock.now()))
+    cluster_lock.acquire(ClusterHandle(kube, CLUSTER), cluster_lock.ClusterLock("other", "test", cluster_lock.now()))
     with connect(platform, CLUSTER) as connection:
         wait_for(lambda: query(connection, "SELECT 1 FROM tiphys.restores WHERE phase = 'swap'"), "staging", 400)
     yield
-    cluster_lock.release(kube, CLUSTER, "other")
+    cluster_lock.release(ClusterHandle(kube, CLUSTER), "other")
 
 
 @pytest.mark.soak

@@ -8,6 +8,7 @@ import pytest
 
 from steps.cluster.locks import journal
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import read_topology
 from tests.help.backups.keys import retire_key
 from tests.help.runbooks.import_sql import DUMP_OPTIONS, SHOP, contents, run_client
@@ -23,7 +24,7 @@ def test_dump_is_previewed_imported_and_removed_from_the_bucket(platform, tmp_pa
     kube = platform.kube
     platform.succeeds("deploy-cluster", cluster=CLUSTER, servers=1, routers=0, mycnf="sync_binlog=0")
     root = root_credentials(kube, kube.cluster(CLUSTER))
-    host = read_topology(kube, CLUSTER, credentials=root).primary.address
+    host = read_topology(ClusterHandle(kube, CLUSTER, root)).primary.address
     run_client("mysql", host, credentials=root, input=SHOP.encode())
     source, file = contents(host, "shop", root), tmp_path / "shop.sql.gz"
     file.write_bytes(gzip.compress(run_client("mysqldump", host, *DUMP_OPTIONS, "shop", credentials=root)))
@@ -59,7 +60,7 @@ def test_script_runs_on_a_scratch_server_that_is_always_removed(platform, tmp_pa
     kube, name, file = platform.kube, "scripted", tmp_path / "script.sql"
     platform.succeeds("deploy-cluster", cluster=name, servers=1, routers=0, mycnf="sync_binlog=0")
     root = root_credentials(kube, kube.cluster(name))
-    host = read_topology(kube, name, credentials=root).primary.address
+    host = read_topology(ClusterHandle(kube, name, root)).primary.address
     run_client("mysql", host, credentials=root, input=SHOP.encode())
     file.write_text("INSERT INTO shop VALUES (3, 5);\nCREATE TABLE copied ENGINE = MyISAM SELECT doubled FROM a;")
     command = ("import", str(file), "-c", name, "--schema", "shop", "--invisible-key")

@@ -3,6 +3,7 @@
 import pytest
 
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.cluster.state.topology import read_topology
 from steps.core.errors import StepError
@@ -19,7 +20,7 @@ def test_tenant_moves_while_the_others_can_write(platform, request):
 
     def run_on(cluster, *statements):
         root = root_credentials(kube, kube.cluster(cluster))
-        return sql(read_topology(kube, cluster, credentials=root).primary, *statements, login=root)
+        return sql(read_topology(ClusterHandle(kube, cluster, root)).primary, *statements, login=root)
 
     # Earlier releases left the server IDs to the operator.
     for name in ("shared", "own"):

@@ -9,6 +9,7 @@ import pytest
 
 from steps.clients.mysql.connection import ROUTER_RW_PORT
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import read_topology
 from tests.help import PROJECT
 from tests.help.local.apiserver import object_of
@@ -30,7 +31,7 @@ def test_manual_with_a_failover_and_an_outage(platform, tmp_path, request):
     *commands, last = re.findall(r"^    (tiphys submit .*) --wait", manual, re.MULTILINE)
 
     def group():
-        return read_topology(kube, "new", credentials=root)
+        return read_topology(ClusterHandle(kube, "new", root))
 
     def succeeded(done):
         text = f"{platform.logs(done)} {done.workflow}"

@@ -12,6 +12,7 @@ from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.model.config import stored
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.resources import server_resources, spec_resources, template_resources
 from steps.cluster.model.spec.amounts import MIB
 from steps.cluster.state.topology import server_addresses
@@ -55,7 +56,7 @@ def state(platform: Platform) -> dict[str, Any]:
         "template": template_resources(stateful_set),
         "strategy": (stateful_set["spec"].get("updateStrategy") or {}).get("type", "RollingUpdate"),
         "pods": [server_resources(pod["spec"]) for pod in kube.servers(NAME)],
-        "files": stored.read(kube, NAME),
+        "files": stored.read(ClusterHandle(kube, NAME)),
         "pools": pools,
         "lock": lock_of(platform, NAME),
     }

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.amounts import MIB
 from steps.cluster.state.facts.read_facts import read_facts
 from tests.help.scenarios.platform_run import UNSYNCED, wait_for
@@ -28,7 +29,10 @@ def test_suggestions_give_a_cluster_memory_and_a_buffer_pool(platform, request):
     [plan] = suggested_commands(platform, cluster.name)
     done = platform.follow(platform.run_command(plan).next[0])
     assert done.phase == "Succeeded", platform.logs(done)
-    wait_for(lambda: read_facts(platform.kube, cluster.name).writes.server, "the Router to find the restarted server")
+    wait_for(
+        lambda: read_facts(ClusterHandle(platform.kube, cluster.name)).writes.server,
+        "the Router to find the restarted server",
+    )
     for command in suggested_commands(platform, cluster.name):
         done = platform.run_command(command)
         assert done.phase == "Succeeded", platform.logs(done)

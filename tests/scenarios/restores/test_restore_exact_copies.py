@@ -10,6 +10,7 @@ from steps.backups.encryption import SECRET
 from steps.backups.restoring.primary import find_primary
 from steps.clients.mysql.connection import query
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.model.handle import ClusterHandle
 from steps.sql_import.load import Request, import_file
 from steps.sql_import.stored_file import StoredFile, upload_file
 from tests.help.backups.keys import retire_key
@@ -97,7 +98,7 @@ def test_program_imports_a_script_without_passing_a_scratch_server(platform, sou
     for key, name in (variables | {"accessKey": "AWS_ACCESS_KEY_ID", "secretKey": "AWS_SECRET_ACCESS_KEY"}).items():
         monkeypatch.setenv(name, s3[key])
     monkeypatch.setenv("KUBECONFIG", platform.environment["KUBECONFIG"])
-    target = find_primary(kube, SOURCE)
+    target = find_primary(ClusterHandle(kube, SOURCE))
     script = b"CREATE DATABASE a; CREATE DATABASE b; USE a; CREATE TABLE t (id INT KEY); CREATE VIEW b.v AS TABLE t;"
     with closing(Bucket.from_environment()) as bucket:
         file = StoredFile(bucket, upload_file(bucket, [script, b"INSERT INTO t SELECT 7;"], None), None)

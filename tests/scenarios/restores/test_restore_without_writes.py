@@ -8,6 +8,7 @@ from steps.backups.scratch.cluster import scratch_name
 from steps.clients.mysql.connection import query
 from steps.clients.s3.retry import StorageFull
 from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.model.handle import ClusterHandle
 from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tests.help.s3.minio import running_minio
 from tests.help.scenarios.platform_run import wait_for
@@ -56,12 +57,12 @@ def recover_with_a_lost_pod(platform, **request):
     kube = platform.kube
     run = platform.submit("recover-table", **request, replace="true")
     wait_for(lambda: journal.find(kube, run), "the recovery to start")
-    cluster_lock.acquire(kube, CLUSTER, cluster_lock.ClusterLock("other", "test", cluster_lock.now()))
+    cluster_lock.acquire(ClusterHandle(kube, CLUSTER), cluster_lock.ClusterLock("other", "test", cluster_lock.now()))
     wait_for(lambda: sql(platform, "SELECT 1 FROM tiphys.restores WHERE phase = 'swap'"), "staging", 400)
     (pod,) = kube.all("pods", f"{WORKFLOW_LABEL}={run}", "status.phase=Running")
     kube.delete("pods", pod["metadata"]["name"], grace_seconds=0)
     wait_for(lambda: "staged-tables-discarded" in platform.tiphys("logs", run).stdout, "the retry", 400)
-    cluster_lock.release(kube, CLUSTER, "other")
+    cluster_lock.release(ClusterHandle(kube, CLUSTER), "other")
     done = platform.ended(run, 600)
     assert done.phase == "Succeeded", platform.logs(done)
     assert not kube.find_cluster(scratch_name(CLUSTER, run))

@@ -13,6 +13,7 @@ from steps.backups.physical.stored import PhysicalBackup
 from steps.backups.restore_role import RestoreRole
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.build import build_cluster
 from steps.cluster.model.spec.copy import spec_for
@@ -80,7 +81,9 @@ class NewCluster:
         manifest = backup.manifest
         source = None
         if self.like:
-            source = source_for(self.kube, self.like, backup.source, manifest.name, cluster=self.name, role=self.role)
+            source = source_for(
+                ClusterHandle(self.kube, self.name), self.like, backup.source, manifest.name, role=self.role
+            )
         copied = spec_for(source, self.name)[0].get("mycnf", "") if source else ""
         wanted = sized_like(source, self.wanted) if source else self.wanted
         mycnf = mycnf_of(manifest, wanted.mycnf, copied)

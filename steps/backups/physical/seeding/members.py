@@ -22,6 +22,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import new_password, pod_name
 from steps.cluster.state.clone_status import COMPLETED, IN_PROGRESS, read_clone_status
@@ -94,7 +95,7 @@ class OtherServers:
         with session(address, SERVER_PORT, root, what=name) as connection:
             state = read_clone_status(connection).state
             if state == COMPLETED:
-                self._admit(connection, name, address, operator_login(self._kube, cluster.name, root))
+                self._admit(connection, name, address, operator_login(ClusterHandle(self._kube, cluster.name), root))
             elif state == IN_PROGRESS and not cluster.is_initialized:
                 recipient.watch_clone(connection, f"{donor.host}:{donor.port}", lambda _: None)
                 return "the clone has not finished"
@@ -134,12 +135,12 @@ class OtherServers:
         return ""
 
 
-def share_accounts(kube: Kube, cluster: str, target: Target) -> None:
+def share_accounts(cluster: ClusterHandle, target: Target) -> None:
     """Give all members the operator's accounts as they are on the primary.
 
     The sidecar creates some of them without binary logging, and does so again after a clone only on the first server.
     """
-    own = names_in_secrets(kube, cluster)
+    own = names_in_secrets(cluster)
 
     def definitions(host: str) -> dict[tuple[str, str], list[str]]:
         with replace(target, host=host).session() as connection:

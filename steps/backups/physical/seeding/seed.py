@@ -41,6 +41,7 @@ from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, sess
 from steps.clients.mysql.held_gtids import executed
 from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.settings import SETTINGS
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import new_password, pod_name
@@ -83,7 +84,7 @@ def obstacles(kube: Kube, backup: PhysicalBackup, resource: Cluster) -> list[str
     """Return the reasons why a cluster cannot be created from a backup."""
     name, secret = resource.name, resource.root_secret
     reasons = spec_problems(backup.manifest, resource.spec, node_architectures(kube))
-    if claims := leftover_claims(kube, name, MOST_SERVERS):
+    if claims := leftover_claims(ClusterHandle(kube, name), MOST_SERVERS):
         reasons.append(f"PVC {', '.join(claims)} of an earlier cluster would be used instead (choose another name)")
     if users := [each.name for each in kube.clusters() if each.spec.get("secretName") == secret]:
         reasons.append(f"Secret {secret} is in use by {', '.join(users)} (choose another name)")
@@ -127,6 +128,7 @@ def seed(
     held = HeldBackup(backup)
     login = Credentials("root", new_password())
     others = OtherServers(kube, held) if cluster.server_count > 1 else None
+    handle = ClusterHandle(kube, name)
     with ExitStack() as stack:
         stack.callback(held.released.set)
         donor = stack.enter_context(_donor(others.for_first if others else held, login))
@@ -140,10 +142,10 @@ def seed(
         kube.patch_cluster(name, {"spec": {"initDB": {"clone": clone}}})
         log("clone-offered", backup=manifest.name, donor=f"{donor.host}:{donor.port}", bytes=donor.total)
         with explaining_startup(kube, name):
-            target = _wait_for_group(kube, name, held, donor, seconds, others)
+            target = _wait_for_group(handle, held, donor, seconds, others)
     if others:
         # The source's accounts can be dropped only while no server is joining.
-        topology = wait_for_members(kube, name, target.credentials).topology
+        topology = wait_for_members(handle.with_credentials(target.credentials)).topology
         addresses = [member.address for member in sorted(topology.members, key=lambda each: each.role != "PRIMARY")]
         target = replace(target, host=addresses[0], others=tuple(addresses[1:]))
     _take_over(kube, cluster, backup, target)
@@ -234,7 +236,7 @@ def _donor_secret(kube: Kube, cluster: Cluster, login: Credentials) -> Iterator[
 
 
 def _wait_for_group(
-    kube: Kube, name: str, backup: HeldBackup, donor: Donor, seconds: float, others: OtherServers | None = None
+    cluster: ClusterHandle, backup: HeldBackup, donor: Donor, seconds: float, others: OtherServers | None = None
 ) -> Target:
     """Wait until the first server has cloned the backup and become the primary, and return that server.
 
@@ -243,32 +245,32 @@ def _wait_for_group(
     logged = ""
     errors: dict[int, str] = {}  # The error of each failed clone, by the number of clones that had started.
     failure: type[StepError] = NotStarted
-    startup = StartupWatch(kube, name, NotStarted)
+    startup = StartupWatch(cluster.kube, cluster.name, NotStarted)
     for _ in (wait := ProgressWait(now() + seconds, interval=0.5, stall_seconds=seconds)):
         # Ignore a temporary S3 failure, because the cloning server reconnects to the donor and resumes by itself.
         if not isinstance(donor.failure, Temporary):
             donor.check()
         try:
             startup.check()
-            state = _advance(kube, name, backup, donor, partial(errors.__setitem__, len(donor.playbacks)), others)
+            state = _advance(cluster, backup, donor, partial(errors.__setitem__, len(donor.playbacks)), others)
         except Temporary as error:
             state = str(error)
         except _CrashLoop as error:
             raise failure(
-                f"{name} cannot start: {error}. Fix the cause that the log gives, such as a value in mycnf. Then "
+                f"{cluster} cannot start: {error}. Fix the cause that the log gives, such as a value in mycnf. Then "
                 "delete the cluster and its volume, and restore again."
             ) from error
         if isinstance(state, Target):
             wait.finish()
             return state
-        _check_repeated(name, backup.manifest.name, list(errors.values()))
+        _check_repeated(cluster.name, backup.manifest.name, list(errors.values()))
         wait.observe(Measure(what=f"clone {backup.manifest.name}", done=donor.sent, total=donor.total))
         if others:
             wait.observe(Measure(what="clones of the other servers", done=others.sent))
         if donor.sent:
             failure = TimedOut
         if state != logged:
-            log("condition-unmet", goal=f"{name} has cloned the backup", missing=(logged := state))
+            log("condition-unmet", goal=f"{cluster} has cloned the backup", missing=(logged := state))
         if (restarts := len(donor.playbacks) - 1) > MAX_RESTARTS:
             problem = f"restarted its clone {restarts} times"
             break
@@ -277,7 +279,7 @@ def _wait_for_group(
     donor.check()
     error_text = next(reversed(errors.values()), donor.recipient_error)
     last = f" Its last clone error was: {error_text}." if error_text else ""
-    raise failure(f"{name} {problem}: {logged}.{last} {_advice(name, donor)}")
+    raise failure(f"{cluster} {problem}: {logged}.{last} {_advice(cluster.name, donor)}")
 
 
 def _check_repeated(name: str, backup: str, errors: list[str]) -> None:
@@ -305,8 +307,7 @@ def _advice(name: str, donor: Donor) -> str:
 
 
 def _advance(
-    kube: Kube,
-    name: str,
+    cluster: ClusterHandle,
     backup: HeldBackup,
     donor: Donor,
     on_failure: Callable[[str], None],
@@ -316,10 +317,11 @@ def _advance(
 
     Return the server once it is the primary. Until then, return a description of what the restore is waiting for.
     """
-    cluster, pods = kube.cluster(name), kube.servers(name)
+    kube, name = cluster.kube, cluster.name
+    resource, pods = cluster.read(), cluster.servers()
     first = next((pod for pod in pods if name_of(pod) == pod_name(name, 0)), None)
     donor.allowed = access.allowed_networks(first, *(pods if others else ()))
-    if is_rejected(cluster) and not pods:
+    if is_rejected(resource) and not pods:
         command = f"kubectl describe innodbcluster {name} -n {kube.namespace}"
         raise NotStarted(f"The operator rejected {name}. For the reason, run: {command}")
     if crash := crash_loop(pods):
@@ -327,7 +329,7 @@ def _advance(
     if first is None or not (address := server_addresses(pods).get(pod_name(name, 0))):
         reason = first and (backoff_reason(first) or why_not_ready(first))
         return f"{pod_name(name, 0)}: {reason or 'has not started'}"
-    current, values = root_credentials(kube, cluster), kube.secret(cluster.root_secret)
+    current, values = root_credentials(kube, resource), kube.secret(resource.root_secret)
     passwords = filter(None, [current.password, values.get(NEXT_PASSWORD), backup.root_account().password])
     logins = (replace(current, password=password) for password in dict.fromkeys(passwords))
     if (root := next((login for login in logins if recipient.accepts(address, login)), None)) is None:
@@ -337,15 +339,15 @@ def _advance(
             recipient.hold_back(connection)
             backup.released.set()
         recipient.undo_replica_role(connection)
-        waiting = others.advance(cluster, pods, donor, root) if others else ""
-        if cluster.is_initialized:
+        waiting = others.advance(resource, pods, donor, root) if others else ""
+        if resource.is_initialized:
             has_primary = others or not query(connection, "SELECT @@read_only")[0][0]
             return waiting or (Target(address, root) if has_primary else "the group has no primary")
         if not recipient.watch_clone(connection, f"{donor.host}:{donor.port}", on_failure):
             return waiting or "the clone has not finished"
         recipient.remove_channels(connection)
         if recipient.is_configured(first):
-            operator = operator_login(kube, name, root)
+            operator = operator_login(cluster, root)
             if not recipient.accepts(address, operator):
                 recipient.admit_operator(connection, operator)
                 log("operator-admitted", user=operator.user)
@@ -359,9 +361,10 @@ def _take_over(kube: Kube, cluster: Cluster, backup: PhysicalBackup, target: Tar
         gtids = cloned_gtids(manifest, executed(connection))
         save_baseline(connection, manifest, gtids, target.credentials.user)
     recipient.remove_source_state(target, manifest)
-    revoke_foreign_access(kube, cluster.name, target.host, target.credentials, manifest.settings.operator_accounts)
+    handle = ClusterHandle(kube, cluster.name)
+    revoke_foreign_access(handle, target.host, target.credentials, manifest.settings.operator_accounts)
     if target.others:
-        share_accounts(kube, cluster.name, target)
+        share_accounts(handle, target)
     if manifest.settings.variables.get("partial_revokes") == "ON":
         allow_partial_revokes(target)
     if zone := deferred_time_zone(cluster):

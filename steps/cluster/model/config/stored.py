@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from steps.clients.kube.api import Object
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.option_file import settings_of
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.names import config_map
 from steps.core.errors import BadParameters, Refused, Temporary
 from steps.core.log import log
@@ -34,9 +34,9 @@ class StoredConfig:
     config_map: str
 
 
-def read_config_map(kube: Kube, cluster: str) -> tuple[str, str]:
+def read_config_map(cluster: ClusterHandle) -> tuple[str, str]:
     """Return the ConfigMap's copy of ``spec.mycnf`` and the ConfigMap's resourceVersion."""
-    stored = kube.get("configmaps", config_map(cluster))
+    stored = cluster.kube.get("configmaps", config_map(cluster.name))
     return extra_cnf(stored), _version(stored)
 
 
@@ -45,23 +45,23 @@ def extra_cnf(config_map: Object) -> str:
     return str((config_map.get("data") or {}).get(EXTRA_KEY) or "")
 
 
-def operator_variables(kube: Kube, cluster: str) -> dict[str, str]:
+def operator_variables(cluster: ClusterHandle) -> dict[str, str]:
     """Return the variables that the operator sets, each with the ConfigMap key of the option file that sets it.
 
     Users must not change these variables.
     """
-    data = kube.get("configmaps", config_map(cluster)).get("data") or {}
+    data = cluster.kube.get("configmaps", config_map(cluster.name)).get("data") or {}
     texts = {key: str(text) for key, text in data.items() if key.endswith((".cnf", MAIN_SUFFIX)) and key != EXTRA_KEY}
     return {name: key for key, text in texts.items() for name in settings_of(text)}
 
 
-def read(kube: Kube, cluster: str) -> StoredConfig:
+def read(cluster: ClusterHandle) -> StoredConfig:
     """Return the stored settings. Raise BadParameters if the cluster or its ConfigMap does not exist."""
-    mycnf = kube.cluster(cluster)["spec"].get("mycnf")
-    return StoredConfig(None if mycnf is None else str(mycnf), read_config_map(kube, cluster)[0])
+    mycnf = cluster.read()["spec"].get("mycnf")
+    return StoredConfig(None if mycnf is None else str(mycnf), read_config_map(cluster)[0])
 
 
-def write(kube: Kube, cluster: str, files: StoredConfig, previous: Sequence[StoredConfig]) -> None:
+def write(cluster: ClusterHandle, files: StoredConfig, previous: Sequence[StoredConfig]) -> None:
     """Write the settings to the InnoDBCluster, then to the ConfigMap, and read them back. The call is idempotent.
 
     Args:
@@ -74,29 +74,30 @@ def write(kube: Kube, cluster: str, files: StoredConfig, previous: Sequence[Stor
     """
 
     def read_spec() -> tuple[str | None, str]:
-        resource = kube.cluster(cluster)
+        resource = cluster.read()
         mycnf = resource["spec"].get("mycnf")
         return None if mycnf is None else str(mycnf), _version(resource)
 
     def patch_spec(version: str) -> None:
-        kube.patch_cluster(cluster, {"spec": {"mycnf": files.mycnf}}, resource_version=version)
+        cluster.patch({"spec": {"mycnf": files.mycnf}}, resource_version=version)
 
     def patch_config_map(version: str) -> None:
         data = {"data": {EXTRA_KEY: files.config_map}}
-        kube.patch("configmaps", config_map(cluster), data, resource_version=version)
+        cluster.kube.patch("configmaps", config_map(cluster.name), data, resource_version=version)
 
     _put(f"spec.mycnf of {cluster}", files.mycnf, [config.mycnf for config in previous], read_spec, patch_spec)
-    location = f"{EXTRA_KEY} of ConfigMap {config_map(cluster)}"
+    location = f"{EXTRA_KEY} of ConfigMap {config_map(cluster.name)}"
     _put(
         location,
         files.config_map,
         [config.config_map for config in previous],
-        lambda: read_config_map(kube, cluster),
+        lambda: read_config_map(cluster),
         patch_config_map,
     )
-    if read(kube, cluster) != files:
+    if read(cluster) != files:
         raise Temporary(
-            f"{cluster}: spec.mycnf or ConfigMap {config_map(cluster)} was changed again while it was being updated."
+            f"{cluster}: spec.mycnf or ConfigMap {config_map(cluster.name)} was changed again while it was being "
+            "updated."
         )
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.retry import retry_on_conflict
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.model.resource import Cluster
 from steps.core.documents import lookup
@@ -50,7 +50,7 @@ def spec_fragment(resources: Resources) -> Object:
     return {"podSpec": {"containers": with_resources([], resources)}}
 
 
-def write_resources(kube: Kube, cluster: str, *, spec: Resources, template: Resources) -> None:
+def write_resources(cluster: ClusterHandle, *, spec: Resources, template: Resources) -> None:
     """Set the server's resources in the InnoDBCluster and in the StatefulSet. The call is idempotent.
 
     Pause the StatefulSet's updates first. A merge patch replaces the whole list of containers, so each patch is
@@ -58,19 +58,21 @@ def write_resources(kube: Kube, cluster: str, *, spec: Resources, template: Reso
     """
 
     def patch_spec() -> None:
-        resource = kube.cluster(cluster)
+        resource = cluster.read()
         if spec_resources(resource) != spec:
             containers = with_resources(lookup(resource.spec, "podSpec", "containers") or [], spec)
             # Remove an empty list, on which the operator's `merge_patch_object` raises an IndexError.
             patch = {"spec": {"podSpec": {"containers": containers or None}}}
-            kube.patch_cluster(cluster, patch, resource_version=resource.resource_version)
+            cluster.patch(patch, resource_version=resource.resource_version)
 
     def patch_template() -> None:
-        current = kube.get("statefulsets", cluster)
+        current = cluster.kube.get("statefulsets", cluster.name)
         if template_resources(current) != template:
             containers = with_resources(current["spec"]["template"]["spec"]["containers"], template)
             patch = {"spec": {"template": {"spec": {"containers": containers}}}}
-            kube.patch("statefulsets", cluster, patch, resource_version=str(current["metadata"]["resourceVersion"]))
+            cluster.kube.patch(
+                "statefulsets", cluster.name, patch, resource_version=str(current["metadata"]["resourceVersion"])
+            )
 
     retry_on_conflict(patch_spec, f"spec.podSpec of {cluster} could not be written")
     retry_on_conflict(patch_template, f"StatefulSet {cluster} could not be written")

@@ -14,6 +14,7 @@ from steps.clients.kube.quantities import amount
 from steps.clients.kube.workflows import arguments_of, template_of
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import CREATED_BY_ANNOTATION
 from steps.cluster.model.operator.data_volumes import class_in_spec, size_in_spec, working_classes
 from steps.cluster.model.operator.names import router_tls_secret, servers_service
@@ -48,7 +49,7 @@ _DEFAULT_TEMPLATE = "{service}.{namespace}.svc.{domain}"
 
 
 def plan_cluster(
-    kube: Kube, name: str, request: ClusterRequest, source: SourceSpec | None = None, *, first_id: int | None = None
+    cluster: ClusterHandle, request: ClusterRequest, source: SourceSpec | None = None, *, first_id: int | None = None
 ) -> Cluster:
     """Return the InnoDBCluster to create. Nothing is changed.
 
@@ -59,28 +60,28 @@ def plan_cluster(
         BadParameters: A setting or a profile is invalid.
         Refused: One of its names is taken, the cluster could not start, or Tiphys could not verify its certificates.
     """
-    profiles = read_profiles(kube, request.profile)
-    resource = build_cluster(name, request, profiles, source)
-    resource.spec.setdefault("baseServerId", first_id or base_server_id(kube.namespace, name))
-    require_free_names(kube, resource)
+    profiles = read_profiles(cluster.kube, request.profile)
+    resource = build_cluster(cluster.name, request, profiles, source)
+    resource.spec.setdefault("baseServerId", first_id or base_server_id(cluster.namespace, cluster.name))
+    require_free_names(cluster.kube, resource)
     if profiles:
-        _check_profiles(kube, resource, profiles)
-    quota.fit_quota(kube, resource)
+        _check_profiles(cluster.kube, resource, profiles)
+    quota.fit_quota(cluster.kube, resource)
     spec = resource.spec
     problems = []
     if not spec.get("tlsUseSelfSigned"):
-        choose_secrets(kube, spec, source.name if source else name, name)
-        problems.append(certificate_problem(kube, spec, name, request.servers))
-    if missing := missing_objects(kube, spec):
-        problems.insert(0, f"create {', '.join(missing)} in namespace {kube.namespace}")
+        choose_secrets(cluster, spec, source.name if source else cluster.name)
+        problems.append(certificate_problem(cluster, spec, request.servers))
+    if missing := missing_objects(cluster.kube, spec):
+        problems.insert(0, f"create {', '.join(missing)} in namespace {cluster.namespace}")
     if problems := list(filter(None, problems)):
         origin = f"the spec of {source.name}" if source else "its profile"
         raise Refused(
-            f"{name} cannot start with {origin}, so nothing was created. Fix the following and start the run again: "
+            f"{cluster} cannot start with {origin}, so nothing was created. Fix the following and start the run again: "
             f"{'; '.join(problems)}."
         )
-    _check_limits(kube, resource)
-    authority_of(kube, resource)
+    _check_limits(cluster.kube, resource)
+    authority_of(cluster.kube, resource)
     return resource
 
 
@@ -150,11 +151,11 @@ def creation_warnings(kube: Kube, resource: Cluster, source: SourceSpec | None =
         yield "the servers request no memory, so a node under pressure evicts them first. Set memory or profile"
 
 
-def preview_cluster(kube: Kube, name: str, request: ClusterRequest, source: SourceSpec | None) -> Cluster:
+def preview_cluster(cluster: ClusterHandle, request: ClusterRequest, source: SourceSpec | None) -> Cluster:
     """Plan a cluster that a later step will create, and log the warnings."""
-    resource = plan_cluster(kube, name, request, source)
-    for warning in creation_warnings(kube, resource, source):
-        log("warning-given", message=f"{name}: {warning}.")
+    resource = plan_cluster(cluster, request, source)
+    for warning in creation_warnings(cluster.kube, resource, source):
+        log("warning-given", message=f"{cluster}: {warning}.")
     return resource
 
 
@@ -168,7 +169,7 @@ def create_cluster(kube: Kube, resource: Cluster) -> Cluster:
     return Cluster(kube.create(CLUSTERS, resource))
 
 
-def choose_secrets(kube: Kube, spec: dict[str, Any], source: str, cluster: str) -> None:
+def choose_secrets(cluster: ClusterHandle, spec: dict[str, Any], source: str) -> None:
     """Set the names of a restored cluster's TLS Secrets in `spec`.
 
     By default, the cluster uses the same Secrets as its source. A cluster with a new name prefers its own Secrets if
@@ -177,44 +178,44 @@ def choose_secrets(kube: Kube, spec: dict[str, Any], source: str, cluster: str) 
     server = spec.get("tlsSecretName") or f"{source}-tls"
     authority = spec.get("tlsCASecretName") or f"{source}-ca"
     router = spec["router"].get("tlsSecretName")
-    renamed = cluster != source
-    if renamed and exists(kube, "Secret", f"{cluster}-tls"):
-        if exists(kube, "Secret", f"{cluster}-ca"):
+    renamed = cluster.name != source
+    if renamed and exists(cluster.kube, "Secret", f"{cluster}-tls"):
+        if exists(cluster.kube, "Secret", f"{cluster}-ca"):
             authority = f"{cluster}-ca"
         elif authority == server:
             authority = f"{cluster}-tls"
         server = f"{cluster}-tls"
-    if renamed and exists(kube, "Secret", router_tls_secret(cluster)):
-        router = router_tls_secret(cluster)
-    elif not router and exists(kube, "Secret", router_tls_secret(source)):
+    if renamed and exists(cluster.kube, "Secret", router_tls_secret(cluster.name)):
+        router = router_tls_secret(cluster.name)
+    elif not router and exists(cluster.kube, "Secret", router_tls_secret(source)):
         router = router_tls_secret(source)
     spec.update(tlsSecretName=server, tlsCASecretName=authority)
     if router:
         spec["router"]["tlsSecretName"] = router
 
 
-def certificate_problem(kube: Kube, spec: dict[str, Any], cluster: str, servers: int) -> str:
+def certificate_problem(cluster: ClusterHandle, spec: dict[str, Any], servers: int) -> str:
     """Return why the server certificate is not valid for the cluster's pods, or an empty string if it is valid.
 
     No group can form otherwise, because the operator makes members connect with VERIFY_IDENTITY.
     """
     secret = spec["tlsSecretName"]
     template = spec.get("serviceFqdnTemplate") or _DEFAULT_TEMPLATE
-    service = template.replace("{service}", servers_service(cluster)).replace("{namespace}", kube.namespace)
+    service = template.replace("{service}", servers_service(cluster.name)).replace("{namespace}", cluster.namespace)
     advice = (
         f"issue a certificate for *.{service.replace('{domain}', 'cluster.local')} (with your cluster domain) and "
         f"store it in the Secret {cluster}-tls"
     )
-    if not exists(kube, "Secret", secret):
+    if not exists(cluster.kube, "Secret", secret):
         return advice
     try:
-        names = host_names(base64.b64decode(lookup(kube.get("secrets", secret), "data", "tls.crt") or ""))
+        names = host_names(base64.b64decode(lookup(cluster.kube.get("secrets", secret), "data", "tls.crt") or ""))
     except ValueError:
         # Only warn, because OpenSSL accepts some certificates that this parser rejects.
         log("warning-given", message=f"tls.crt in Secret {secret} cannot be read, so its host names were not checked.")
         return ""
     domain = re.escape(service).replace(re.escape("{domain}"), ".+")
-    for pod in (pod_name(cluster, ordinal) for ordinal in range(servers)):
+    for pod in (pod_name(cluster.name, ordinal) for ordinal in range(servers)):
         if not any(re.fullmatch(rf"(\*|{pod})\.{domain}", name, re.IGNORECASE) for name in names):
             return f"the certificate in Secret {secret} is not valid for pod {pod}, so {advice}"
     return ""

@@ -15,6 +15,7 @@ from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import is_claim_of
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import claim_name, pod_name
@@ -35,46 +36,50 @@ MissingTransactions = Mapping[tuple[str, str], str]
 """Maps each pair of pod names `(a, b)` to the GTID set that `b` has and `a` lacks."""
 
 
-def leftover_claims(kube: Kube, cluster: str, servers: int) -> list[str]:
+def leftover_claims(cluster: ClusterHandle, servers: int) -> list[str]:
     """Return the existing volume claims that a new cluster would reuse, because StatefulSets match claims by name."""
-    if kube.find_cluster(cluster) is not None:
+    if cluster.find() is not None:
         return []
-    return [name_of(claim) for claim in _claims(kube, cluster, servers)]
+    return [name_of(claim) for claim in _claims(cluster, servers)]
 
 
-def unused_claims(kube: Kube, cluster: str, servers: int) -> list[str]:
+def unused_claims(cluster: ClusterHandle, servers: int) -> list[str]:
     """Return the surplus volume claims left by an earlier cluster that had more servers than the new cluster."""
-    used = leftover_claims(kube, cluster, servers)
-    return [name for name in leftover_claims(kube, cluster, MOST_SERVERS) if name not in used]
+    used = leftover_claims(cluster, servers)
+    return [name for name in leftover_claims(cluster, MOST_SERVERS) if name not in used]
 
 
-def earlier_claims(kube: Kube, cluster: str, existing: Cluster | None) -> list[Object]:
+def earlier_claims(cluster: ClusterHandle, existing: Cluster | None) -> list[Object]:
     """Return a cluster's claims that are older than its InnoDBCluster, or all of them if that does not exist."""
-    claims = _claims(kube, cluster, MOST_SERVERS)
+    claims = _claims(cluster, MOST_SERVERS)
     if existing is None:
         return claims
     created = existing["metadata"]["creationTimestamp"]
     return [claim for claim in claims if claim["metadata"]["creationTimestamp"] < created]
 
 
-def refuse_old_volumes(kube: Kube, name: str, *cures: Advice) -> None:
+def refuse_old_volumes(cluster: ClusterHandle, *cures: Advice) -> None:
     """Raise Refused if a new cluster, which must be empty, would start on old volumes. `cures` keep their data."""
-    if not (found := earlier_claims(kube, name, None)):
+    if not (found := earlier_claims(cluster, None)):
         return
     claims = list(map(name_of, found))
-    if not all(is_claim_of(claim, name) for claim in found):
-        reason = f"{name} would use volumes that may be another workload's (PVC {', '.join(claims)})"
+    if not all(is_claim_of(claim, cluster.name) for claim in found):
+        reason = f"{cluster} would use volumes that may be another workload's (PVC {', '.join(claims)})"
         raise Refused.because([f"{reason}. Choose another name"])
-    seen = f"{name} would start with the data of a deleted cluster (PVC {', '.join(claims)})"
+    seen = f"{cluster} would start with the data of a deleted cluster (PVC {', '.join(claims)})"
     action = "Choose another name. Or, if you do not need that data, run this and repeat the run:"
-    command = f"kubectl delete pvc {' '.join(claims)} -n {kube.namespace}"
+    command = f"kubectl delete pvc {' '.join(claims)} -n {cluster.namespace}"
     raise Refused.because([seen], advice=[*cures, manual(f"{action}\n{command}", sentence(seen), Risk.DATA_LOSS)])
 
 
 def kept_claims(kube: Kube, cluster: Cluster) -> list[str]:
     """Return the claims that a scale-down has left."""
     used = {claim_name(cluster.name, ordinal) for ordinal in range(cluster.server_count)}
-    return [name_of(claim) for claim in _claims(kube, cluster.name, MOST_SERVERS) if name_of(claim) not in used]
+    return [
+        name_of(claim)
+        for claim in _claims(ClusterHandle(kube, cluster.name), MOST_SERVERS)
+        if name_of(claim) not in used
+    ]
 
 
 def servers_for(claims: Sequence[Object]) -> int:
@@ -100,10 +105,10 @@ def claim_of(pod: str) -> str:
     return claim_name(cluster, int(ordinal))
 
 
-def _claims(kube: Kube, cluster: str, servers: int) -> list[Object]:
+def _claims(cluster: ClusterHandle, servers: int) -> list[Object]:
     """Return the volume claims of a cluster's servers, without those that are empty or being deleted."""
-    names = {claim_name(cluster, ordinal) for ordinal in range(servers)}
-    claims = [claim for claim in kube.all("persistentvolumeclaims") if name_of(claim) in names]
+    names = {claim_name(cluster.name, ordinal) for ordinal in range(servers)}
+    claims = [claim for claim in cluster.kube.all("persistentvolumeclaims") if name_of(claim) in names]
     return [claim for claim in claims if _may_hold_data(claim) and not is_terminating(claim)]
 
 
@@ -187,8 +192,7 @@ class OldVolumes:
         not_copied: Pods that failed to copy their missing transactions. The operator overwrites them with a clone.
     """
 
-    kube: Kube
-    cluster: str
+    cluster: ClusterHandle
     root: Credentials
     pods: Sequence[str]
     adopted: list[str] = field(default_factory=list)
@@ -197,10 +201,10 @@ class OldVolumes:
     @classmethod
     def of(cls, kube: Kube, resource: Cluster, root: Credentials, servers: int) -> OldVolumes:
         """Find the servers whose claims were created before the InnoDBCluster."""
-        cluster = resource.name
-        old_claims = {name_of(claim) for claim in earlier_claims(kube, cluster, resource)}
-        pods = [pod_name(cluster, ordinal) for ordinal in range(servers)]
-        return cls(kube, cluster, root, [pod for pod in pods if claim_of(pod) in old_claims])
+        cluster = ClusterHandle(kube, resource.name)
+        old_claims = {name_of(claim) for claim in earlier_claims(cluster, resource)}
+        pods = [pod_name(cluster.name, ordinal) for ordinal in range(servers)]
+        return cls(cluster, root, [pod for pod in pods if claim_of(pod) in old_claims])
 
     def adopt(self, snapshot: ClusterSnapshot) -> str:
         """Prepare servers with old volumes to join the new group. Return what is still pending, or an empty string.
@@ -221,13 +225,15 @@ class OldVolumes:
         if ending := sorted(terminating.intersection(self.pods) - members):
             return f"waiting for the earlier pod of {', '.join(ending)} to end"
         try:
-            operator = operator_login(self.kube, self.cluster, self.root)
+            operator = operator_login(self.cluster, self.root)
         except NotFound:
             return "waiting for the Secret with the operator's account"
         addresses = server_addresses(snapshot.servers)
-        first = pod_name(self.cluster, 0)
+        first = pod_name(self.cluster.name, 0)
         waiting = [pod for pod in self.pods if pod not in members]
-        servers = {pod: OldServer(self.kube, pod, addresses.get(pod, "")) for pod in {first, *waiting, *members}}
+        servers = {
+            pod: OldServer(self.cluster.kube, pod, addresses.get(pod, "")) for pod in {first, *waiting, *members}
+        }
         logins = {pod: servers[pod].accepts_login(operator) for pod in waiting}
         if unanswered := [pod for pod, accepted in logins.items() if accepted is None]:
             return f"waiting for a response from {', '.join(unanswered)} (data of an earlier cluster)"
@@ -253,7 +259,7 @@ class OldVolumes:
         # The group is running, or the operator can start it at any time, so it is too late to copy transactions.
         sources = survey.group or [first]
         if ahead := [pod for pod in survey.unprepared if all(missing[source, pod] for source in sources)]:
-            raise refusal(missing, sources[0], ahead, self.kube.namespace)
+            raise refusal(missing, sources[0], ahead, self.cluster.namespace)
         return ""
 
     def _admit_operator(self, survey: _OldVolumes, first: str, operator: Credentials) -> None:
@@ -274,7 +280,7 @@ class OldVolumes:
         first = pods[0]
         if not (source := newest(missing, pods)):
             ahead = [pod for pod in pods if missing.get((first, pod))]
-            raise refusal(missing, first, ahead, self.kube.namespace)
+            raise refusal(missing, first, ahead, self.cluster.namespace)
         copying = [pod for pod in pods if pod not in self.not_copied and missing.get((pod, source))]
         for pod in copying:
             log("transaction-copy-started", pod=pod, source=source, gtids=missing[pod, source])
@@ -284,7 +290,7 @@ class OldVolumes:
                         missing,
                         first,
                         [source],
-                        self.kube.namespace,
+                        self.cluster.namespace,
                         f"{first} cannot copy the missing transactions: {error}. ",
                     )
                 log("transaction-copy-failed", pod=pod, source=source, error=error)
@@ -304,7 +310,7 @@ def renew_operator_password(kube: Kube, snapshot: ClusterSnapshot, pod: str, roo
     primary = snapshot.topology.primary
     if primary is None or snapshot.topology.member_in_pod(pod):
         return
-    operator = operator_login(kube, snapshot.cluster.name, root)
+    operator = operator_login(ClusterHandle(kube, snapshot.cluster.name), root)
     server = OldServer(kube, pod, server_addresses(snapshot.servers).get(pod, ""))
     source = OldServer(kube, primary.pod, primary.address)
     if server.accepts_login(operator) is not False or not source.accepts_login(operator):

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from datetime import datetime
 
 from steps.cluster.locks import multi_primary
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Temporary
 from steps.core.log import log
@@ -27,14 +28,15 @@ def restore_single_primary(kube: Kube, cluster: Cluster, note: multi_primary.Mul
 
     name = cluster.name
     credentials = root_credentials(kube, cluster)
-    topology = read_topology(kube, name, credentials=credentials)
+    handle = ClusterHandle(kube, name, credentials)
+    topology = read_topology(handle)
     if not topology.members:
         raise Temporary(
             f"{name} cannot return to single-primary mode now: {topology.summary()}. The CronWorkflow reap will try "
             "again. Run check-cluster."
         )
-    with keeping_events(kube, name):
-        topology = to_single(kube, name, credentials, note, "", SECONDS)
+    with keeping_events(handle):
+        topology = to_single(handle, note, "", SECONDS)
     log("mode-restored", cluster=name, group=roles(topology))
 
 

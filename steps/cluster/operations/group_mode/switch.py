@@ -6,7 +6,7 @@ from dataclasses import replace
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.cluster.locks import multi_primary
 from steps.cluster.locks.history import HistoryStore
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.election import applier_queues, choose_primary, election_weights
 from steps.cluster.operations.group_mode.plan import Mode, numbering
 from steps.cluster.operations.group_mode.survey import inspect_group
@@ -33,38 +33,31 @@ _ENDING_NOTHING = SwitchRules(transaction_seconds=None, accepted=(OPEN_TRANSACTI
 
 
 def to_multi(
-    kube: Kube,
-    cluster: str,
-    credentials: Credentials,
-    note: multi_primary.MultiPrimaryMode,
-    seconds: float,
-    rules: SwitchRules,
+    cluster: ClusterHandle, note: multi_primary.MultiPrimaryMode, seconds: float, rules: SwitchRules
 ) -> multi_primary.MultiPrimaryMode:
     """Switch to multi-primary mode. Return `note`, updated with the previous auto-increment settings.
 
     Raises:
         TimedOut: The majority did not confirm the mode in time.
     """
-    group = inspect_group(read_topology(kube, cluster, credentials=credentials), credentials)
+    group = inspect_group(read_topology(cluster), cluster.credentials)
     numbers = numbering(group.servers)
     previous = {pod: [group.servers[pod].increment, group.servers[pod].offset] for pod in numbers}
     # If an interrupted attempt already saved the original auto-increment settings, do not overwrite them.
     note = replace(note, numbers={**previous, **note.numbers})
-    multi_primary.write(kube, cluster, note)
+    multi_primary.write(cluster, note)
     # Set the auto-increment variables first, because the switch overwrites them if they have their default values.
-    _set_auto_increment(group.topology, credentials, numbers)
+    _set_auto_increment(group.topology, cluster.credentials, numbers)
     if group.mode is not Mode.MULTI:
-        _promote_all(kube, group.topology, credentials, rules, seconds)
-    _wait(kube, cluster, credentials, Mode.MULTI, "", seconds)
+        _promote_all(cluster, group.topology, rules, seconds)
+    _wait(cluster, Mode.MULTI, "", seconds)
     note = replace(note, state=multi_primary.SETTLED)
-    multi_primary.write(kube, cluster, note)
+    multi_primary.write(cluster, note)
     return note
 
 
 def to_single(
-    kube: Kube,
-    cluster: str,
-    credentials: Credentials,
+    cluster: ClusterHandle,
     note: multi_primary.MultiPrimaryMode | None,
     preferred: str,
     seconds: float,
@@ -85,20 +78,20 @@ def to_single(
         Temporary: No member is reachable.
         TimedOut: The majority did not confirm the mode in time.
     """
-    wait_for_group_action(kube, cluster)
-    topology = read_topology(kube, cluster, credentials=credentials)
-    if topology.primary is None or inspect_group(topology, credentials).mode is not Mode.SINGLE:
-        sound = topology if preferred else without(topology, unsound_members(topology, credentials))
+    wait_for_group_action(cluster)
+    topology = read_topology(cluster)
+    if topology.primary is None or inspect_group(topology, cluster.credentials).mode is not Mode.SINGLE:
+        sound = topology if preferred else without(topology, unsound_members(topology, cluster.credentials))
         # If no member is sound, a rollback must still end the mode, because every member accepts writes until then.
         eligible = sound if sound.online else topology
-        chosen = choose(eligible, credentials, preferred or (note.primary if note else ""))
-        if not preferred and eligible.online > 1 and _lag_refusals(chosen, topology, credentials):
-            chosen = choose(without(eligible, [chosen.pod]), credentials, "")
-        _demote_others(kube, topology, chosen, credentials, rules, seconds)
-        topology = _wait(kube, cluster, credentials, Mode.SINGLE, chosen.pod, seconds)
+        chosen = choose(eligible, cluster.credentials, preferred or (note.primary if note else ""))
+        if not preferred and eligible.online > 1 and _lag_refusals(chosen, topology, cluster.credentials):
+            chosen = choose(without(eligible, [chosen.pod]), cluster.credentials, "")
+        _demote_others(cluster, topology, chosen, rules, seconds)
+        topology = _wait(cluster, Mode.SINGLE, chosen.pod, seconds)
     if note is not None:
-        _restore_auto_increment(topology, credentials, note.numbers)
-    multi_primary.remove(kube, cluster)
+        _restore_auto_increment(topology, cluster.credentials, note.numbers)
+    multi_primary.remove(cluster)
     return topology
 
 
@@ -151,37 +144,37 @@ def _reachable_member(topology: Topology) -> Member:
     return min(online, key=lambda peer: (peer.role != "PRIMARY", peer.pod))
 
 
-def _promote_all(kube: Kube, topology: Topology, credentials: Credentials, rules: SwitchRules, seconds: float) -> None:
+def _promote_all(cluster: ClusterHandle, topology: Topology, rules: SwitchRules, seconds: float) -> None:
     primary = _reachable_member(topology)
     action = GroupAction(
         caller=primary,
         writers=[primary],
-        credentials=credentials,
+        credentials=cluster.credentials,
         rules=rules,
-        history=HistoryStore(kube, topology.cluster, rules.workflow),
+        history=HistoryStore(cluster, rules.workflow),
         timeout=seconds,
         demotes=False,
     )
     action.run(
-        lambda: unready_refusals(unready_members(_others(topology, primary), primary, credentials)),
+        lambda: unready_refusals(unready_members(_others(topology, primary), primary, cluster.credentials)),
         lambda connection: _switch_mode(connection, primary, TO_MULTI),
     )
 
 
 def _demote_others(
-    kube: Kube, topology: Topology, chosen: Member, credentials: Credentials, rules: SwitchRules, seconds: float
+    cluster: ClusterHandle, topology: Topology, chosen: Member, rules: SwitchRules, seconds: float
 ) -> None:
     action = GroupAction(
         caller=chosen,
         writers=_others(topology, chosen),
-        credentials=credentials,
+        credentials=cluster.credentials,
         rules=rules,
-        history=HistoryStore(kube, topology.cluster, rules.workflow),
+        history=HistoryStore(cluster, rules.workflow),
         timeout=seconds,
         blocks_clients=True,
     )
     action.run(
-        lambda: _lag_refusals(chosen, topology, credentials),
+        lambda: _lag_refusals(chosen, topology, cluster.credentials),
         lambda connection: _switch_mode(connection, chosen, TO_SINGLE, chosen.id),
     )
 
@@ -204,12 +197,12 @@ def _switch_mode(connection: Connection, member: Member, sql: str, *values: str)
     log("mode-switched", said=str(rows[0][0]) if rows else "")
 
 
-def _wait(kube: Kube, cluster: str, credentials: Credentials, mode: Mode, primary: str, seconds: float) -> Topology:
+def _wait(cluster: ClusterHandle, mode: Mode, primary: str, seconds: float) -> Topology:
     """Wait until the majority view and every ONLINE member report the given mode."""
     attempts = poll(seconds, interval=LOOK_SECONDS)
     for _ in attempts:
-        topology = read_topology(kube, cluster, credentials=credentials)
-        unmet = missing(topology, mode, primary) or _settings(topology, credentials, mode)
+        topology = read_topology(cluster)
+        unmet = missing(topology, mode, primary) or _settings(topology, cluster.credentials, mode)
         if not unmet:
             log("mode-verified", mode=mode.value, group=roles(topology), seconds=round(attempts.elapsed, 3))
             return topology

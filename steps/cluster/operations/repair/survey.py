@@ -9,13 +9,13 @@ from itertools import takewhile
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.binlog.recent_commits import latest, read_recent_commits
-from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.clients.mysql.error_numbers import LOGIN_DENIED, cause_number
 from steps.clients.mysql.gtid import GtidSet, with_uuids
 from steps.clients.mysql.held_gtids import executed
 from steps.clients.mysql.tls import UnverifiedPeer
 from steps.cluster.locks import multi_primary
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.move_record import last_move
 from steps.cluster.model.operator.registered import INSTANCES_SQL
 from steps.cluster.model.spec.innodbcluster import pod_name
@@ -85,13 +85,9 @@ class Surveyor:
         archived: The transactions in the binlog archive.
     """
 
-    def __init__(
-        self, kube: Kube, cluster: str, credentials: Credentials, winner: str = "", archived: GtidSet | None = None
-    ) -> None:
-        self.kube = kube
+    def __init__(self, cluster: ClusterHandle, winner: str = "", archived: GtidSet | None = None) -> None:
         self.cluster = cluster
-        self.credentials = credentials
-        self._router = router_login(kube, cluster, credentials)
+        self._router = router_login(cluster, cluster.credentials)
         self._winner = winner
         self._archived = archived
         self._differences: dict[tuple[str, str, GtidSet], bool] = {}
@@ -99,12 +95,12 @@ class Surveyor:
 
     def survey(self) -> Survey:
         """Return the current state. Raise an error if a server cannot be verified, because it is not absent."""
-        resource = self.kube.cluster(self.cluster)
-        found = {name_of(pod): pod for pod in self.kube.servers(self.cluster)}
-        names = sorted({*found, *(pod_name(self.cluster, ordinal) for ordinal in range(resource.server_count))})
+        resource = self.cluster.read()
+        found = {name_of(pod): pod for pod in self.cluster.servers()}
+        names = sorted({*found, *(pod_name(self.cluster.name, ordinal) for ordinal in range(resource.server_count))})
         now = datetime.now(UTC)
         try:
-            nodes = {name_of(node): node_problem(node, now) for node in self.kube.all("nodes")}
+            nodes = {name_of(node): node_problem(node, now) for node in self.cluster.kube.all("nodes")}
         except Forbidden:
             nodes = None
         pods = {name: judge_pod(found.get(name), nodes, now) for name in names}
@@ -115,7 +111,7 @@ class Surveyor:
                 denies_login = isinstance(answer, LoginDenied)
                 pods[name] = replace(pods[name], detail=detail, stopped=False, denies_login=denies_login)
         survey = Survey(
-            cluster=self.cluster,
+            cluster=self.cluster.name,
             pods=pods,
             servers={name: answer for name, answer in answers.items() if isinstance(answer, Status)},
             nodes_ready=nodes is not None and not any(nodes.values()),
@@ -131,7 +127,7 @@ class Surveyor:
             Member(survey.servers[pod].uuid, pod, SERVER_PORT, ONLINE, "", "", pod, survey.pods[pod].address)
             for pod in (first, second)
         )
-        return bool(compare_members(Topology(self.cluster, 2, members), self.credentials).differences)
+        return bool(compare_members(Topology(self.cluster.name, 2, members), self.cluster.credentials).differences)
 
     def _ask(self, name: str, pods: dict[str, Pod]) -> Status | str:
         """Return a server's status, the error of a server that is running, or "" if nothing responds."""
@@ -139,7 +135,9 @@ class Surveyor:
             return ""
         timeouts = {"timeout": CONNECT_SECONDS, "read_timeout": ANSWER_SECONDS}
         try:
-            with session(pods[name].address, SERVER_PORT, self.credentials, what=name, **timeouts) as connection:
+            with session(
+                pods[name].address, SERVER_PORT, self.cluster.credentials, what=name, **timeouts
+            ) as connection:
                 return read_status(
                     connection, pods, lambda: try_write(pods[name].address, self._router) if self._router else 0
                 )
@@ -180,7 +178,7 @@ class Surveyor:
         if own and status.executed not in self._late_writes:
             last_of_group = latest(with_uuids(status.executed, status.group_uuids), 1)
             try:
-                commits = read_recent_commits(survey.pods[pod].address, self.credentials, own | last_of_group)
+                commits = read_recent_commits(survey.pods[pod].address, self.cluster.credentials, own | last_of_group)
             except StepError:
                 # An unreadable binary log must not prevent the repair, so the user decides.
                 return own

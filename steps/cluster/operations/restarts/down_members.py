@@ -8,11 +8,11 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_ready, is_terminating, name_of
-from steps.clients.mysql.connection import Credentials
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import read_annotation, rebuild_advice
 from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.cluster.operations.repair.pods import FINALIZERS
 from steps.cluster.operations.restarts.restart_plan import server_instance
@@ -27,11 +27,7 @@ STALL_SECONDS = 120.0
 
 
 def wait_for_members(
-    kube: Kube,
-    cluster: str,
-    credentials: Credentials,
-    seconds: float,
-    repair: Callable[[ClusterSnapshot], object] = lambda snapshot: None,
+    cluster: ClusterHandle, seconds: float, repair: Callable[[ClusterSnapshot], object] = lambda snapshot: None
 ) -> list[str]:
     """Wait up to `seconds` until all members are ONLINE and ready, and return the pods of those that are not.
 
@@ -48,9 +44,9 @@ def wait_for_members(
         topology = snapshot.topology
         ready = {name_of(pod) for pod in snapshot.servers if is_ready(pod)}
         up = topology.online_pods & ready & set(topology.views)
-        down = [pod for ordinal in range(topology.expected) if (pod := pod_name(cluster, ordinal)) not in up]
+        down = [pod for ordinal in range(topology.expected) if (pod := pod_name(cluster.name, ordinal)) not in up]
         if not topology.quorum:
-            release_stopped(kube, snapshot.servers)
+            release_stopped(cluster.kube, snapshot.servers)
         if repair(snapshot) or _is_progressing(snapshot):
             progressed = now()
         lock = read_annotation(snapshot.cluster)
@@ -60,7 +56,7 @@ def wait_for_members(
 
     try:
         goal = f"{cluster}: all members are ONLINE"
-        wait_until(kube, cluster, credentials, unmet, what=goal, deadline=now() + seconds)
+        wait_until(cluster, unmet, what=goal, deadline=now() + seconds)
     except TimedOut:
         if not down:
             raise
@@ -115,7 +111,7 @@ def _is_progressing(snapshot: ClusterSnapshot) -> bool:
     )
 
 
-def suspend_rollback(kube: Kube, cluster: str, workflow: str, down: Sequence[str], left: Sequence[str]) -> StepError:
+def suspend_rollback(cluster: ClusterHandle, workflow: str, down: Sequence[str], left: Sequence[str]) -> StepError:
     """Record in the workflow's lock that its rollback waits for the pods `down`, and return the error to raise.
 
     Call this only after the cluster's spec has been restored, because a rebuilt member is created from it.
@@ -123,10 +119,10 @@ def suspend_rollback(kube: Kube, cluster: str, workflow: str, down: Sequence[str
     Args:
         left: The work that remains apart from those members.
     """
-    lock = read_annotation(kube.cluster(cluster))
+    lock = read_annotation(cluster.read())
     if lock is not None and lock.workflow == workflow:
         updated = waiting(lock, down, others_done=not left)
         if updated != lock:
-            acquire_lock(kube, cluster, updated)
+            acquire_lock(cluster, updated)
     remaining = f" Still to be rolled back when all members are ONLINE: {'; '.join(left)}." if left else ""
-    return StepError(f"The rollback cannot finish yet. {rebuild_advice(cluster, down)}{remaining}")
+    return StepError(f"The rollback cannot finish yet. {rebuild_advice(cluster.name, down)}{remaining}")

@@ -12,10 +12,10 @@ from dataclasses import dataclass, replace
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, TooManyRequests, Unreachable
 from steps.clients.kube.pods import name_of, why_not_ready
-from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.history import HistoryStore
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER, last_failure
 from steps.cluster.operations.election import DEFAULT_WEIGHT, applier_queues, election_weights, temporary_weights
 from steps.cluster.operations.restarts.rejoin import why_not_rejoined
@@ -94,9 +94,7 @@ class MemberNotRejoined(StepError):
 
 
 def restart(
-    kube: Kube,
-    cluster: str,
-    credentials: Credentials,
+    cluster: ClusterHandle,
     options: RestartOptions,
     *,
     workflow: str,
@@ -122,22 +120,20 @@ def restart(
         MemberNotRejoined: A member did not rejoin within its timeout.
         VerdictAborted: `stop_reason` returned a reason.
     """
-    _RollingRestart(kube, cluster, credentials, options, workflow, on_progress, stop_reason, unrecoverable).run()
+    _RollingRestart(cluster, options, workflow, on_progress, stop_reason, unrecoverable).run()
 
 
 class _RollingRestart:
     def __init__(
         self,
-        kube: Kube,
-        cluster: str,
-        credentials: Credentials,
+        cluster: ClusterHandle,
         options: RestartOptions,
         workflow: str,
         on_progress: Callable[[RestartEvent], None],
         stop_reason: Callable[[], str],
         unrecoverable: Callable[[Object], str] = lambda pod: "",
     ) -> None:
-        self._kube, self._cluster, self._credentials, self._options = kube, cluster, credentials, options
+        self._cluster, self._options = cluster, options
         self._workflow, self._on_progress, self._stop_reason = workflow, on_progress, stop_reason
         self._unrecoverable = unrecoverable
         self._first_primary = ""
@@ -163,11 +159,11 @@ class _RollingRestart:
                 continue
             if number == 0 and primary.pod in remaining:
                 # A rejoin ends a shift but not its damage, and on a busy cluster the evidence is soon too old to find.
-                self._unsound |= unsound_members(snapshot.topology, self._credentials, [UNCOMPARED])
+                self._unsound |= unsound_members(snapshot.topology, self._cluster.credentials, [UNCOMPARED])
             number += 1
-            weights = election_weights(snapshot.topology, self._credentials)
+            weights = election_weights(snapshot.topology, self._cluster.credentials)
             server = remaining[restart_order(remaining, snapshot.topology, weights)[0]]
-            with temporary_weights(snapshot.topology, self._credentials, self._election_weights):
+            with temporary_weights(snapshot.topology, self._cluster.credentials, self._election_weights):
                 self._restart_server(server, snapshot.topology, number, number - 1 + len(remaining))
 
     def _record_identities(self, snapshot: ClusterSnapshot) -> None:
@@ -192,7 +188,7 @@ class _RollingRestart:
 
         If an interrupted attempt stopped a member, the resumed run also waits for that member to rejoin.
         """
-        snapshot = read_cluster(self._kube, self._cluster, self._credentials)
+        snapshot = read_cluster(self._cluster)
         self._check_may_continue(snapshot)
         allow_outage = self._options.allow_outage
         if not reasons_not_to_restart(snapshot, allow_outage=allow_outage):
@@ -238,9 +234,7 @@ class _RollingRestart:
             return unmet(snapshot)
 
         return wait_until(
-            self._kube,
             self._cluster,
-            self._credentials,
             unmet_or_stopped,
             what=f"{self._cluster}: {what}",
             deadline=now() + seconds,
@@ -262,17 +256,17 @@ class _RollingRestart:
         """Switch the primary to the best sound candidate among the members that were already restarted."""
         assert topology.primary is not None
         old_primary = topology.primary.pod
-        self._unsound |= unsound_members(topology, self._credentials, rules.accepted)
+        self._unsound |= unsound_members(topology, self._cluster.credentials, rules.accepted)
         restarted = {member.pod: member for member in topology.secondaries if member.pod not in remaining}
-        if reasons := switch_refusals(self._cluster, restarted, self._unsound):
+        if reasons := switch_refusals(self._cluster.name, restarted, self._unsound):
             raise Refused(f"Stopped before the restart of the primary {old_primary}: {'; '.join(reasons)}.")
         candidates = [member for pod, member in restarted.items() if pod not in self._unsound]
-        queued = applier_queues(topology.primary, self._credentials)
-        best, *others = ranked_pods(candidates, election_weights(topology, self._credentials), queued)
+        queued = applier_queues(topology.primary, self._cluster.credentials)
+        best, *others = ranked_pods(candidates, election_weights(topology, self._cluster.credentials), queued)
         self._on_progress(RestartEvent("switching", best, old_primary))
         started = time.monotonic()
         try:
-            chosen = move_primary(self._kube, self._cluster, best, self._credentials, rules=rules, alternatives=others)
+            chosen = move_primary(self._cluster, best, rules=rules, alternatives=others)
         except StepError as error:
             if not any(refusal in str(error) for refusal in NEWER_PRIMARY_REFUSALS):
                 raise
@@ -281,7 +275,7 @@ class _RollingRestart:
             # The group elects a new primary as soon as the old one has shut down cleanly.
             log("primary-switch-failed", pod=best, was=old_primary, why=str(error))
             self._group_elects = True
-            if avoided := self._unsound | unready_members(candidates, topology.primary, self._credentials):
+            if avoided := self._unsound | unready_members(candidates, topology.primary, self._cluster.credentials):
                 elected = next((pod for pod in (best, *others) if pod not in avoided), best)
                 self._election_weights = {**dict.fromkeys(avoided, 0), elected: DEFAULT_WEIGHT}
             return
@@ -304,7 +298,7 @@ class _RollingRestart:
             readings = error.readings if isinstance(error, WaitTimedOut) else ""
             message = f"{self._describe_not_rejoined(server, timeout)} {readings}".rstrip()
             raise MemberNotRejoined(message, server.pod) from error
-        with HistoryStore(self._kube, self._cluster, self._workflow).updating() as history:
+        with HistoryStore(self._cluster, self._workflow).updating() as history:
             history.restarted.append(server.pod)
             history.actions.append(f"restarted {server.pod}")
             if not topology.secondaries:
@@ -344,7 +338,7 @@ class _RollingRestart:
 
     def _describe_not_rejoined(self, server: ServerInstance, timeout: int) -> str:
         """Return the error message for a member that did not rejoin, with its symptoms and the next steps."""
-        snapshot = read_cluster(self._kube, self._cluster, self._credentials)
+        snapshot = read_cluster(self._cluster)
         pod = next((item for item in snapshot.servers if name_of(item) == server.pod), None)
         observations = [self._unmet(snapshot, server) or "it has rejoined since the timeout"]
         if pod is not None:
@@ -357,8 +351,8 @@ class _RollingRestart:
         return (
             f"{server.pod} did not rejoin the group {limit}. Status: {'; '.join(observations)}. "
             f"{_describe_others(snapshot.topology)}. Not yet restarted: {', '.join(remaining) or 'none'}. Repair the "
-            f"server first. For details, run: kubectl describe pod {server.pod} -n {self._kube.namespace}; "
-            f"kubectl logs {server.pod} -c {SERVER_CONTAINER} -n {self._kube.namespace}."
+            f"server first. For details, run: kubectl describe pod {server.pod} -n {self._cluster.namespace}; "
+            f"kubectl logs {server.pod} -c {SERVER_CONTAINER} -n {self._cluster.namespace}."
         )
 
     def _evict(self, server: ServerInstance, number: int) -> None:
@@ -371,10 +365,10 @@ class _RollingRestart:
                 # Check the group again, because a disruption budget may allow an eviction while a member is down.
                 self._wait_until_stable(number)
             try:
-                self._kube.evict(server.pod, uid=server.uid)
+                self._cluster.kube.evict(server.pod, uid=server.uid)
                 return
             except NotFound, Conflict:
-                pod = self._kube.find("pods", server.pod)
+                pod = self._cluster.kube.find("pods", server.pod)
                 if pod is None or server_instance(pod).uid != server.uid:
                     return  # The pod has already been deleted or replaced.
             except TooManyRequests as error:
@@ -399,11 +393,11 @@ class _RollingRestart:
         """Shut down mysqld cleanly. Its container restarts, because StatefulSet pods have restartPolicy Always."""
         member = topology.member_in_pod(server.pod)
         assert member is not None  # The group is known to be stable, so every server pod runs a member.
-        with session(member.address, SERVER_PORT, self._credentials, what=f"server {server.pod}") as connection:
+        with session(member.address, SERVER_PORT, self._cluster.credentials, what=f"server {server.pod}") as connection:
             query(connection, "SHUTDOWN")
 
     def _unmet(self, snapshot: ClusterSnapshot, original: ServerInstance) -> str:
-        return why_not_rejoined(snapshot, original, self._options.method, self._credentials)
+        return why_not_rejoined(snapshot, original, self._options.method, self._cluster.credentials)
 
 
 def _refuse_several_budgets(pod: str, error: Unreachable) -> None:

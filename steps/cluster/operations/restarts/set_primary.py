@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from steps.clients.mysql.connection import Connection, Credentials, query
+from steps.clients.mysql.connection import Connection, query
 from steps.cluster.locks.history import HistoryStore
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.move_record import active_move
 from steps.cluster.operations.switching.action import GroupAction
 from steps.cluster.operations.switching.candidates import Candidates
@@ -19,10 +19,8 @@ from steps.core.polling import now, poll
 
 
 def move_primary(
-    kube: Kube,
-    cluster: str,
+    cluster: ClusterHandle,
     pod: str,
-    credentials: Credentials,
     *,
     timeout: float = 60.0,
     running_seconds: int | None = None,
@@ -47,7 +45,7 @@ def move_primary(
         StepError: The majority did not confirm the switch in time.
     """
     rules = rules or SwitchRules(transaction_seconds=running_seconds, wait_seconds=timeout)
-    snapshot = read_settled_cluster(kube, cluster, credentials)
+    snapshot = read_settled_cluster(cluster)
     topology = snapshot.topology
     old_primary = topology.primary
     requested = topology.member_in_pod(pod)
@@ -58,11 +56,11 @@ def move_primary(
     require_settled(snapshot, pod)
     others = {each.pod: each for each in topology.secondaries if each.pod not in (pod, *snapshot.pending.unregistered)}
     members = [requested, *(others[each] for each in alternatives if each in others)]
-    candidates = Candidates(members, old_primary, credentials)
+    candidates = Candidates(members, old_primary, cluster.credentials)
     limit = [] if rules.transaction_seconds is None else [int(rules.pause_seconds)]
 
     def call(connection: Connection) -> None:
-        log("primary-switch-started", cluster=cluster, old=old_primary.pod, new=candidates.chosen.pod)
+        log("primary-switch-started", cluster=cluster.name, old=old_primary.pod, new=candidates.chosen.pod)
         if active_move(snapshot.cluster):
             remove_channel(connection, MOVE_CHANNEL)  # It would block the switch. migrate-in can create it again.
         function = "group_replication_set_as_primary(%s, %s)" if limit else "group_replication_set_as_primary(%s)"
@@ -72,24 +70,24 @@ def move_primary(
     action = GroupAction(
         caller=old_primary,
         writers=[old_primary],
-        credentials=credentials,
+        credentials=cluster.credentials,
         rules=rules,
-        history=HistoryStore(kube, cluster, rules.workflow),
+        history=HistoryStore(cluster, rules.workflow),
         timeout=timeout + (rules.transaction_seconds or 0),
         blocks_clients=bool(limit),
         uses_timeout=bool(limit),
     )
     action.run(candidates.prove, call)
-    _wait_for_majority(kube, cluster, credentials, candidates.chosen, timeout)
-    log("primary-switched", cluster=cluster, primary=candidates.chosen.pod, seconds=round(now() - started, 3))
+    _wait_for_majority(cluster, candidates.chosen, timeout)
+    log("primary-switched", cluster=cluster.name, primary=candidates.chosen.pod, seconds=round(now() - started, 3))
     with action.history.updating() as history:
         history.actions.append(f"switched the primary from {old_primary.pod} to {candidates.chosen.pod}")
     return candidates.chosen
 
 
-def _wait_for_majority(kube: Kube, cluster: str, credentials: Credentials, primary: Member, timeout: float) -> None:
+def _wait_for_majority(cluster: ClusterHandle, primary: Member, timeout: float) -> None:
     for _ in poll(timeout, interval=0.2):
-        topology = read_topology(kube, cluster, credentials=credentials)
+        topology = read_topology(cluster)
         if topology.primary is not None and topology.primary.id == primary.id:
             return
     raise StepError(

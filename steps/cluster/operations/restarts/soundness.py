@@ -11,7 +11,7 @@ from dataclasses import replace
 from steps.clients.mysql.connection import Credentials, query
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.held_gtids import ANSWER_SECONDS, held_gtids
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.switching.rules import UNCOMPARED
 from steps.cluster.state.divergence import compare_members
 from steps.cluster.state.facts.read_facts import beyond_primary
@@ -50,16 +50,16 @@ def unsound_members(topology: Topology, credentials: Credentials, accepted: Coll
         return {member.pod: why for member, why in zip(online, pool.map(why_unsound, online), strict=True) if why}
 
 
-def warn_of_unsound_members(kube: Kube, cluster: str) -> None:
+def warn_of_unsound_members(cluster: ClusterHandle) -> None:
     """Check the members after a join. A difference does not fail the run, because a rollback would not remove it."""
     try:
-        credentials = find_login(kube, kube.cluster(cluster)).credentials
-        topology = read_topology(kube, cluster, credentials=credentials)
+        credentials = find_login(cluster.kube, cluster.read()).credentials
+        topology = read_topology(cluster.with_credentials(credentials))
         for pod, why in unsound_members(topology, credentials, [UNCOMPARED]).items():
             log("warning-given", message=f"{pod} {why}.")
-            advice.offer(advice.check_cluster(cluster, f"{pod} has diverged."))
+            advice.offer(advice.check_cluster(cluster.name, f"{pod} has diverged."))
     except StepError as error:
-        log("members-not-compared", cluster=cluster, why=[str(error)])
+        log("members-not-compared", cluster=cluster.name, why=[str(error)])
 
 
 def without(topology: Topology, pods: Collection[str]) -> Topology:

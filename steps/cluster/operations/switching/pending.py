@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from contextlib import suppress
 
-from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.switching.rules import is_short, open_work
 from steps.cluster.state.activity.model import MemberActivity, describe_sessions
 from steps.cluster.state.activity.read import activity_session, read_group_action, read_member
@@ -16,13 +16,13 @@ from steps.core.polling import poll
 WAIT_SECONDS = 60.0
 
 
-def wait_for_group_action(kube: Kube, cluster: str, stop_reason: Callable[[], str] = lambda: "") -> None:
+def wait_for_group_action(cluster: ClusterHandle, stop_reason: Callable[[], str] = lambda: "") -> None:
     """Return when no switch is running in MySQL. Raise Temporary if one outlasts `WAIT_SECONDS`."""
     for attempt, _ in enumerate(poll(WAIT_SECONDS, interval=0.5)):
-        if not (pending := pending_action(kube, cluster)):
+        if not (pending := pending_action(cluster)):
             return
         if attempt == 0:
-            log("group-action-awaited", cluster=cluster, missing=f"the end of a switch in MySQL; {pending}")
+            log("group-action-awaited", cluster=cluster.name, missing=f"the end of a switch in MySQL; {pending}")
         if stop_reason():
             break
     raise Temporary(
@@ -31,11 +31,11 @@ def wait_for_group_action(kube: Kube, cluster: str, stop_reason: Callable[[], st
     )
 
 
-def pending_action(kube: Kube, cluster: str) -> str:
+def pending_action(cluster: ClusterHandle) -> str:
     """Describe a running switch. The result is empty if the group is down, because a repair must not wait for it."""
     with suppress(StepError):
-        credentials = find_login(kube, kube.cluster(cluster)).credentials
-        members = read_topology(kube, cluster, credentials=credentials).members
+        credentials = find_login(cluster.kube, cluster.read()).credentials
+        members = read_topology(cluster.with_credentials(credentials)).members
         for member in (each for each in members if each.is_primary and each.is_online):
             with activity_session(member, credentials) as connection:
                 stage = read_group_action(connection)

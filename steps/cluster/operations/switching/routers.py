@@ -1,8 +1,8 @@
 """Waits for the Routers to follow a switch."""
 
 from steps.clients.kube.pods import address_of, is_ready, name_of
-from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials
-from steps.cluster.model.client import Kube
+from steps.clients.mysql.connection import ROUTER_RW_PORT
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.facts.read_facts import read_route
 from steps.cluster.state.topology import Member
 from steps.core.errors import TimedOut
@@ -13,13 +13,13 @@ ROUTER_SECONDS = 2.0
 """Timeout for asking one Router which server it routes writes to."""
 
 
-def wait_for_routers(kube: Kube, cluster: str, credentials: Credentials, new_primary: Member, seconds: int) -> int:
+def wait_for_routers(cluster: ClusterHandle, new_primary: Member, seconds: int) -> int:
     """Wait until every ready Router sends writes to the new primary. Return the number of ready Routers."""
     for _ in poll(seconds, interval=LOOK_SECONDS):
         lagging = []
-        ready = [pod for pod in kube.routers(cluster) if is_ready(pod)]
+        ready = [pod for pod in cluster.routers() if is_ready(pod)]
         for pod in ready:
-            answer = read_route(address_of(pod), ROUTER_RW_PORT, credentials, ROUTER_SECONDS)
+            answer = read_route(address_of(pod), ROUTER_RW_PORT, cluster.credentials, ROUTER_SECONDS)
             if answer.server != new_primary.id:
                 lagging.append(f"{name_of(pod)} {answer.error or f'routes to server {answer.server}'}")
         if not lagging:

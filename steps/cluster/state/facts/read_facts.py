@@ -11,7 +11,7 @@ from steps.clients.mysql.connection import (
     session,
 )
 from steps.cluster.model.client import Kube
-from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.facts.outage import is_stuck_alone, read_outage
 from steps.cluster.state.facts.values import Facts, OpenRestore, Queues, Route, several_primaries
 from steps.cluster.state.join_guard import LAST_CERTIFIED_SQL
@@ -38,7 +38,7 @@ REGISTRATION_SECONDS = 10.0
 """Time allowed for the operator to add a member that has just come ONLINE to the cluster metadata."""
 
 
-def read_facts(kube: Kube, cluster: str, *, timeout: float = 5.0) -> Facts:
+def read_facts(cluster: ClusterHandle, *, timeout: float = 5.0) -> Facts:
     """Read the `Facts` of a cluster, omitting anything that cannot be read.
 
     Args:
@@ -47,9 +47,8 @@ def read_facts(kube: Kube, cluster: str, *, timeout: float = 5.0) -> Facts:
     Raises:
         BadParameters: The cluster does not exist.
     """
-    credentials = root_credentials(kube, kube.cluster(cluster))
-    snapshot = read_settled_cluster(kube, cluster, credentials, seconds=REGISTRATION_SECONDS)
-    return read_facts_of_snapshot(kube, snapshot, credentials, timeout=timeout)
+    snapshot = read_settled_cluster(cluster, seconds=REGISTRATION_SECONDS)
+    return read_facts_of_snapshot(cluster.kube, snapshot, cluster.credentials, timeout=timeout)
 
 
 def read_facts_of_snapshot(

@@ -10,6 +10,7 @@ from steps.clients.kube.workflows import phase_of
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config import stored as cluster_config
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import ZONE_LABEL
 from steps.cluster.model.operator.names import config_map
 from steps.cluster.model.resource import Cluster
@@ -18,10 +19,10 @@ from steps.core.documents import lookup
 from steps.core.errors import StepError
 
 
-def read_config(kube: Kube, cluster: str) -> tuple[str | None, str]:
+def read_config(cluster: ClusterHandle) -> tuple[str | None, str]:
     """Read ``spec.mycnf`` from the cluster's ConfigMap. Return `(text, "")`, or `(None, message)` on error."""
     try:
-        return cluster_config.extra_cnf(kube.get("configmaps", config_map(cluster))), ""
+        return cluster_config.extra_cnf(cluster.kube.get("configmaps", config_map(cluster.name))), ""
     except StepError as error:
         return None, str(error)
 

@@ -15,7 +15,8 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, quoted, session
 from steps.clients.mysql.error_numbers import LOGIN_DENIED, cause_number
-from steps.cluster.model.client import CLUSTER_LABEL, Kube
+from steps.cluster.model.client import CLUSTER_LABEL
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.names import METADATA, admin_secret, backup_secret, router_secret
 from steps.cluster.state.cluster_set import query_metadata, read_cluster_set
 from steps.core.errors import StepError
@@ -85,25 +86,28 @@ def account_for(administrator: Credentials, cluster_uid: str) -> Credentials:
     return Credentials(ARCHIVER, f"Aa1-{digest.hex()}", administrator.trust, cluster_uid=administrator.cluster_uid)
 
 
-def names_in_secrets(kube: Kube, cluster: str) -> tuple[str, ...]:
+def names_in_secrets(cluster: ClusterHandle) -> tuple[str, ...]:
     """Return the names of a cluster's operator and Router accounts, or an empty tuple if a Secret is missing."""
     try:
-        admin, router = kube.secret(admin_secret(cluster)), kube.secret(router_secret(cluster))
+        admin, router = (
+            cluster.kube.secret(admin_secret(cluster.name)),
+            cluster.kube.secret(router_secret(cluster.name)),
+        )
         return admin["clusterAdminUsername"], router["routerUsername"]
     except NotFound, KeyError:
         return ()
 
 
-def operator_login(kube: Kube, cluster: str, root: Credentials) -> Credentials:
+def operator_login(cluster: ClusterHandle, root: Credentials) -> Credentials:
     """Return the operator's credentials, with the TLS settings of `root`. Raise NotFound if their Secret is missing."""
-    secret = kube.secret(admin_secret(cluster))
+    secret = cluster.kube.secret(admin_secret(cluster.name))
     user, password = (secret[key] for key in ADMIN_KEYS)
     return Credentials(user, password, root.trust, cluster_uid=root.cluster_uid)
 
 
-def pods_with_accounts(kube: Kube, cluster: str) -> list[Object]:
+def pods_with_accounts(cluster: ClusterHandle) -> list[Object]:
     """Return the pods to which a cluster's accounts replicate, which are its members and its read replicas."""
-    return kube.all("pods", f"{CLUSTER_LABEL}={cluster},component=mysqld")
+    return cluster.kube.all("pods", f"{CLUSTER_LABEL}={cluster},component=mysqld")
 
 
 def names_on_server(connection: Connection) -> tuple[str, ...]:
@@ -172,20 +176,20 @@ def create_admin_statements(user: str) -> list[str]:
 
 
 def revoke_foreign_access(
-    kube: Kube, cluster: str, primary: str, root: Credentials, recorded: Collection[str] = ()
+    cluster: ClusterHandle, primary: str, root: Credentials, recorded: Collection[str] = ()
 ) -> None:
     """Make a cluster that has another cluster's data files reject the passwords of that cluster's operator and Routers.
 
     The operator sets the passwords of its own and Router's account. It leaves the accounts with other names, and it
     does not set the backup account's password on a server that already has cluster metadata (sidecar_main.py, 9.3).
     """
-    own = names_in_secrets(kube, cluster)
+    own = names_in_secrets(cluster)
     with session(primary, SERVER_PORT, root, what="the primary") as connection:
         if accounts := foreign_accounts(connection, own, recorded):
             query(connection, drop_statement(accounts))
-            log("foreign-accounts-dropped", cluster=cluster, accounts=[user for user, _ in accounts])
+            log("foreign-accounts-dropped", cluster=cluster.name, accounts=[user for user, _ in accounts])
         with suppress(NotFound):
-            secret = kube.secret(backup_secret(cluster))
+            secret = cluster.kube.secret(backup_secret(cluster.name))
             backup = replace(root, user=secret["backupUsername"], password=secret["backupPassword"])
             if (backup.user, "%") in query(connection, _ACCOUNTS) and _rejects(primary, backup):
                 query(connection, "ALTER USER %s@'%' IDENTIFIED BY %s", [backup.user, backup.password])

@@ -146,7 +146,7 @@ class DrainNode(Fault):
         """Return the target Router, or None if the target is a member."""
         if not self._inventory.router:
             return None
-        pod = context.kube.find("pods", self._inventory.router)
+        pod = context.cluster.kube.find("pods", self._inventory.router)
         return None if pod is None else pod_sample(0.0, pod, ROUTER_CONTAINER)
 
     def target_preconditions(self, target: FaultTarget) -> list[str]:
@@ -180,19 +180,19 @@ class DrainNode(Fault):
         """Switch the primary if requested, cordon the node, evict its pods and wait until they are deleted."""
         if self.hands_over:
             primary = switch_over(context, target, excluded=self._inventory.servers)
-            wait_for_routers(context.kube, context.cluster, context.credentials, primary, _ROUTER_SECONDS)
+            wait_for_routers(context.cluster, primary, _ROUTER_SECONDS)
         if self._stopped.is_set():
             return None
         inventory, options = self._inventory, self._options
         cordon_note = cordon.Cordon(
-            options.workflow, context.kube.namespace, cluster_lock.now(), expires=options.expires
+            options.workflow, context.cluster.namespace, cluster_lock.now(), expires=options.expires
         )
-        cordon.cordon(context.kube, inventory.node, cordon_note)
+        cordon.cordon(context.cluster.kube, inventory.node, cordon_note)
         # Evict only the pods that were listed before the drain, and leave any that started later.
         stopped = self._stopped.is_set
         budgets = {uid: budget.name for budget in inventory.budgets for uid in budget.pods}
         drain(
-            context.kube,
+            context.cluster.kube,
             inventory.node,
             inventory.to_evict,
             self.seconds,
@@ -243,11 +243,11 @@ class DrainNode(Fault):
     def stop(self, context: FaultContext, target: FaultTarget) -> None:
         """Restore the node to its state before the drill."""
         self._stopped.set()
-        cordon.release(context.kube, self._inventory.node, self._options.workflow)
+        cordon.release(context.cluster.kube, self._inventory.node, self._options.workflow)
 
     def verify_ended(self, context: FaultContext, target: FaultTarget) -> str:
         """Verify that this drill's annotation and cordon have been removed from the node."""
-        node = context.kube.find("nodes", self._inventory.node)
+        node = context.cluster.kube.find("nodes", self._inventory.node)
         if node is None:
             self.node_was_removed = True
             return f"node {self._inventory.node} was removed, for example by an autoscaler, which ended its cordon"
@@ -297,9 +297,9 @@ def reason_to_keep(context: FaultContext, inventory: NodeInventory, eviction: Ev
     A PodDisruptionBudget considers only readiness. With operator 9.1, a killed member's pod is Ready after about 15 s,
     but the member rejoins a minute later. An eviction in between would make the group lose its quorum.
     """
-    if eviction.namespace == context.kube.namespace and eviction.pod in inventory.servers:
-        return "; ".join(reasons_not_to_restart(read_cluster(context.kube, context.cluster, context.credentials)))
+    if eviction.namespace == context.cluster.namespace and eviction.pod in inventory.servers:
+        return "; ".join(reasons_not_to_restart(read_cluster(context.cluster)))
     if (other_cluster := inventory.other_cluster_servers.get(eviction.uid)) is not None:
         namespace, cluster = other_cluster
-        return recently_restarted(context.kube.within(namespace).servers(cluster), datetime.now(UTC))
+        return recently_restarted(context.cluster.kube.within(namespace).servers(cluster), datetime.now(UTC))
     return ""

@@ -18,6 +18,7 @@ from steps.clients.kube.scheduling import (
     unreachable_claims,
 )
 from steps.cluster.model.client import CLUSTERS, Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declared import read_declarations
 from steps.cluster.model.resource import API_GROUP, Cluster
 from steps.cluster.state.topology import Member, Topology
@@ -140,21 +141,21 @@ class NodeInventory:
         return [decision for decision in self.decisions if decision.action is Action.EVICT]
 
 
-def inspect_node(kube: Kube, cluster: str, topology: Topology, options: DrainOptions) -> NodeInventory:
+def inspect_node(cluster: ClusterHandle, topology: Topology, options: DrainOptions) -> NodeInventory:
     """Choose the node and list its pods, without changing anything.
 
     Raises:
         BadParameters: The node does not exist, or no member of the cluster runs on it.
         Refused: The target does not exist or has moved since the node was chosen, or node permissions are missing.
     """
-    if missing := _missing_permissions(kube):
-        raise Refused.because([permissions.refusal(missing, kube.namespace)])
-    nodes_by_pod = {name_of(pod): str(pod["spec"].get("nodeName") or "") for pod in kube.servers(cluster)}
-    routers = kube.routers(cluster)
+    if missing := _missing_permissions(cluster.kube):
+        raise Refused.because([permissions.refusal(missing, cluster.namespace)])
+    nodes_by_pod = {name_of(pod): str(pod["spec"].get("nodeName") or "") for pod in cluster.servers()}
+    routers = cluster.routers()
     if topology.primary is None:
         raise Refused.because([f"{cluster} has no primary ({topology.summary()})"])
     if options.target == "router":
-        router = _choose_router(cluster, routers, nodes_by_pod, topology.primary, options)
+        router = _choose_router(cluster.name, routers, nodes_by_pod, topology.primary, options)
         member, node = topology.primary, str(router["spec"]["nodeName"])
     else:
         router = None
@@ -165,17 +166,21 @@ def inspect_node(kube: Kube, cluster: str, topology: Topology, options: DrainOpt
             f"The {options.target} of {cluster} is now on node {node!r} instead of {options.node!r}. Run the drill "
             "again."
         )
-    nodes = kube.all("nodes")
+    nodes = cluster.kube.all("nodes")
     node_object = next((item for item in nodes if name_of(item) == node), None)
     if node_object is None:
         raise BadParameters(f"Node {node!r} does not exist. Available nodes: {', '.join(map(name_of, nodes))}.")
-    pods = pods_on(kube, node)
-    decisions = decide(pods, Policy(options.workflow, kube.namespace, cluster, options.empty_dir, options.unmanaged))
+    pods = pods_on(cluster.kube, node)
+    decisions = decide(
+        pods, Policy(options.workflow, cluster.namespace, cluster.name, options.empty_dir, options.unmanaged)
+    )
     uids = {item.uid for item in decisions if item.action is Action.EVICT}
     evicted = {str(pod["metadata"].get("uid")): pod for pod in pods if pod["metadata"].get("uid") in uids}
     other_nodes = [item for item in nodes if name_of(item) != node and is_schedulable(item)]
-    volumes = Volumes.of(kube.everywhere("persistentvolumeclaims"), kube.everywhere("persistentvolumes"))
-    other_clusters = other_clusters_on_node(evicted.values(), (kube.namespace, cluster))
+    volumes = Volumes.of(
+        cluster.kube.everywhere("persistentvolumeclaims"), cluster.kube.everywhere("persistentvolumes")
+    )
+    other_clusters = other_clusters_on_node(evicted.values(), (cluster.namespace, cluster.name))
     claims_by_uid = {uid: unreachable_claims(pod, other_nodes, volumes) for uid, pod in evicted.items()}
     open_nodes = {name for pod in evicted.values() for name in schedulable_nodes(pod, other_nodes, _NO_VOLUMES)}
     return NodeInventory(
@@ -187,7 +192,7 @@ def inspect_node(kube: Kube, cluster: str, topology: Topology, options: DrainOpt
         decisions=decisions,
         router=name_of(router) if router else "",
         routers_ready=sum(map(is_ready, routers)),
-        budgets=_budgets(kube, evicted),
+        budgets=_budgets(cluster.kube, evicted),
         open_nodes=sorted(open_nodes),
         alternative_nodes={uid: schedulable_nodes(pod, other_nodes, volumes) for uid, pod in evicted.items()},
         unmovable_claims={uid: claims for uid, claims in claims_by_uid.items() if claims},
@@ -196,13 +201,13 @@ def inspect_node(kube: Kube, cluster: str, topology: Topology, options: DrainOpt
         missing_permissions=missing,
         clusters_that_block=clusters_that_block(
             other_clusters,
-            map(Cluster, kube.everywhere(CLUSTERS)),
-            {namespace: read_declarations(kube.within(namespace)) for namespace, _ in other_clusters},
+            map(Cluster, cluster.kube.everywhere(CLUSTERS)),
+            {namespace: read_declarations(cluster.kube.within(namespace)) for namespace, _ in other_clusters},
         )
         if other_clusters
         else (),
-        other_cluster_servers=servers_of_other_clusters(evicted.values(), (kube.namespace, cluster)),
-        namespace=kube.namespace,
+        other_cluster_servers=servers_of_other_clusters(evicted.values(), (cluster.namespace, cluster.name)),
+        namespace=cluster.namespace,
         event_pods=sorted(filter(None, map(describe_event_pod, evicted.values()))),
         steps={uid: text for uid, pod in evicted.items() if (text := describe_step(pod))},
     )

@@ -97,9 +97,9 @@ def separate_members(
     """
     handled: list[ColocatedMember] = []
     for _ in range(9):  # Bound the loop by the maximum group size of nine members.
-        servers = {name_of(pod): pod for pod in context.kube.servers(context.cluster)}
+        servers = {name_of(pod): pod for pod in context.cluster.servers()}
         nodes_by_pod = {name: str(pod["spec"].get("nodeName") or "") for name, pod in servers.items()}
-        topology = read_topology(context.kube, context.cluster, credentials=context.credentials)
+        topology = read_topology(context.cluster)
         handled_pods = {member.pod for member in handled}
         remaining = [
             member for member in colocated_members(nodes_by_pod, topology, drained) if member.pod not in handled_pods
@@ -135,7 +135,7 @@ def _reason_to_stay(
         return "the group had not recovered when the drill ended"
     if not topology.is_whole:
         return f"the group is not fully ONLINE ({topology.summary()})"
-    if is_switched_off(value := read_kill_switch(context.kube)):
+    if is_switched_off(value := read_kill_switch(context.cluster.kube)):
         return kill_switch_message(value)
     if not _free_nodes(context, pod, nodes_by_pod):
         return "no other node is free: each is cordoned, is not ready, already has a member, or cannot run the pod"
@@ -144,16 +144,16 @@ def _reason_to_stay(
 
 def _pending_work(context: FaultContext) -> str:
     """Wait for the operator to finish its work on the servers, and describe anything that is still pending."""
-    return "; ".join(read_settled_cluster(context.kube, context.cluster, context.credentials).pending.reasons())
+    return "; ".join(read_settled_cluster(context.cluster).pending.reasons())
 
 
 def _free_nodes(context: FaultContext, pod: Object, nodes_by_pod: Mapping[str, str]) -> list[str]:
     nodes = [
         node
-        for node in context.kube.all("nodes")
+        for node in context.cluster.kube.all("nodes")
         if is_schedulable(node) and name_of(node) not in nodes_by_pod.values()
     ]
-    kube = context.kube
+    kube = context.cluster.kube
     volumes = Volumes.of(kube.everywhere("persistentvolumeclaims"), kube.everywhere("persistentvolumes"))
     return schedulable_nodes(pod, nodes, volumes)
 
@@ -174,20 +174,18 @@ def _move(  # noqa: C901
         try:
             if not evicted:
                 # Recheck the group before each eviction attempt, because its members or its primary may have changed.
-                if problem := unsafe(
-                    read_topology(context.kube, context.cluster, credentials=context.credentials), member.pod
-                ):
+                if problem := unsafe(read_topology(context.cluster), member.pod):
                     break
-                context.kube.evict(member.pod, uid=uid)
+                context.cluster.kube.evict(member.pod, uid=uid)
                 evicted = True
-            current = context.kube.find("pods", member.pod)
+            current = context.cluster.kube.find("pods", member.pod)
             if (
                 current is not None
                 and current["metadata"]["uid"] != uid
                 and not is_terminating(current)
                 and current["spec"].get("nodeName")
             ):
-                snapshot = read_cluster(context.kube, context.cluster, context.credentials)
+                snapshot = read_cluster(context.cluster)
                 if snapshot.topology.is_whole and not (problem := "; ".join(snapshot.pending.reasons())):
                     duration = attempts.elapsed
                     log("member-moved", pod=member.pod, node=current["spec"]["nodeName"], seconds=round(duration, 1))

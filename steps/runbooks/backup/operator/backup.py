@@ -29,6 +29,7 @@ from steps.clients.s3.default_encryption import require_default_encryption
 from steps.clients.s3.retry import ObjectNotFound
 from steps.clients.s3.settings import Settings
 from steps.cluster.model.client import BACKUPS, CLUSTER_LABEL, Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations import mysqlbackup
 from steps.cluster.operations.mysqlbackup import MySQLBackupStatus, secret_name
 from steps.cluster.state.events import read_group_events
@@ -101,7 +102,7 @@ def back_up_by_operator(
     if topology.primary is None or not topology.primary.address:
         raise Temporary(f"{topology.cluster} has no primary: {topology.summary()}. Run check-cluster.")
     with session(topology.primary.address, SERVER_PORT, credentials, what="the primary") as connection:
-        source = read_settings(connection, names_in_secrets(kube, topology.cluster))
+        source = read_settings(connection, names_in_secrets(ClusterHandle(kube, topology.cluster)))
         # MySQL Shell excludes accounts only by exact name. Quotes keep it from parsing the hyphen in a name.
         internal = internal_names(connection, source.operator_accounts)
         excluded = {*internal, *(_unneeded_users(connection, options["includeSchemas"]) if include else ())}

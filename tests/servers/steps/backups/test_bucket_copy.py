@@ -17,6 +17,7 @@ from steps.backups.pruning.binlogs import prune_binlogs
 from steps.backups.recovery import target as recovery_target
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model import client
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.advice import take_offered
 from steps.core.errors import Refused, StepError
 from steps.runbooks.restore import find_backup as find_step
@@ -95,8 +96,8 @@ def physical(shop, number):
 
 
 def resolve(shop):
-    options = {"cluster": shop.name, "backup": "latest", "from_cluster": None, "schemas": None, "tables": None}
-    return request.resolve(NO_CLUSTERS, shop.bucket, **options).name
+    options = {"backup": "latest", "from_cluster": None, "schemas": None, "tables": None}
+    return request.resolve(ClusterHandle(NO_CLUSTERS, shop.name), shop.bucket, **options).name
 
 
 def skipped(capsys):

@@ -10,6 +10,7 @@ from steps.backups.dump_format.manifest import Manifest
 from steps.backups.dump_format.source import FolderSource, read_all
 from steps.backups.encryption import Cipher, Keyring
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.model.handle import ClusterHandle
 from steps.runbooks.restore.request import resolve
 from steps.runbooks.verify_backup.step import read_manifest
 from tests.help.backups.keys import new_key
@@ -39,7 +40,7 @@ def copied(request, bucket, files):
 
 def find(bucket, backup):
     unset = dict.fromkeys(("from_cluster", "schemas", "tables"))
-    return resolve(None, bucket, cluster="shop", backup=backup, from_namespace="tiphys", **unset)
+    return resolve(ClusterHandle(None, "shop"), bucket, backup=backup, from_namespace="tiphys", **unset)
 
 
 def test_list_restore_and_verification_reject_only_the_copy(copied):

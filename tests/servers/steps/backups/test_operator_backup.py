@@ -28,6 +28,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.settings import Settings
 from steps.cluster.model import client
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations import mysqlbackup
 from steps.cluster.state.activity.backup_lock import backup_lock_holders
 from steps.cluster.state.operator.accounts import names_in_secrets
@@ -417,7 +418,9 @@ def test_dump_that_blocks_a_runbook_is_killed_and_leaves_nothing(
     kube: Kube, bucket: Bucket, settings: Settings, source: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     name = "src-20260107-000000"
-    protection = protect_members(read_topology(kube, "src", credentials=ROOT), ROOT, names_in_secrets(kube, "src"))
+    protection = protect_members(
+        read_topology(ClusterHandle(kube, "src", ROOT)), ROOT, names_in_secrets(ClusterHandle(kube, "src"))
+    )
     waiting = "SELECT 1 FROM performance_schema.threads WHERE processlist_state = 'Waiting for table metadata lock'"
     monkeypatch.setenv("TIPHYS_WORKFLOW", "recover-table-abcde")
     with ThreadPoolExecutor(1) as pool, session(source, 3306, ROOT) as client, session(source, 3306, ROOT) as runbook:
@@ -435,7 +438,7 @@ def test_dump_that_blocks_a_runbook_is_killed_and_leaves_nothing(
 def test_init_db_loads_a_tiphys_backup_into_a_new_cluster(
     kube: Kube, bucket: Bucket, settings: Settings, source: str
 ) -> None:
-    topology = read_topology(kube, "src", credentials=ROOT)
+    topology = read_topology(ClusterHandle(kube, "src", ROOT))
     manifest, _ = own_backup(
         BackupJob(topology, ROOT, bucket, "tiphys", Selection(exclude_users=("root",)), parallel=2)
     )

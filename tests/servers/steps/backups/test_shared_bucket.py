@@ -18,6 +18,7 @@ from steps.backups.dump_format.source import read_all
 from steps.clients.s3.inventory import abort_upload, delete_objects, list_page, list_uploads
 from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable
 from steps.clients.s3.upload import Upload
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import StepError
 from steps.runbooks.restore.request import resolve
 from tests.help.s3.faults import bucket_of
@@ -196,7 +197,7 @@ def test_s3_url_is_a_full_path(root, team, kube, folder, ours):
     for file in ("@.json", "@.done.json"):
         root.put(f"{folder}/dump/{file}", b"{}")
     url = f"s3://{root.name}/{folder}/dump/"
-    request = resolve(kube, team, cluster="demo", backup=url, from_cluster=None, schemas=None, tables=None)
+    request = resolve(ClusterHandle(kube, "demo"), team, backup=url, from_cluster=None, schemas=None, tables=None)
     assert (request.source.place, request.ours) == (url, ours)
 
 

@@ -15,6 +15,7 @@ from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.tls import Peer
 from steps.cluster.model import tls
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.topology import read_topology
 from steps.core.errors import Refused
@@ -39,7 +40,7 @@ def self_signed() -> dict[str, str]:
 def test_certificate_of_the_default_ca_secret_is_accepted(server: Server, kube: Kube, present: Present) -> None:
     present(issued())
     assert cipher(server, credentials_for(kube))
-    assert read_topology(kube, "demo").is_whole
+    assert read_topology(ClusterHandle(kube, "demo")).is_whole
 
 
 @pytest.mark.parametrize(
@@ -59,7 +60,7 @@ def test_unverified_server_is_rejected_before_the_login(
     with pytest.raises(Refused, match=message):
         cipher(server, replace(credentials_for(kube), password="wrong"))
     with pytest.raises(Refused, match=f"Did not log in to demo-0: .*{message}"):
-        read_topology(kube, "demo")
+        read_topology(ClusterHandle(kube, "demo"))
 
 
 def test_self_signed_server_without_tls_is_rejected(server: Server, kube: Kube, present: Present) -> None:

@@ -8,6 +8,7 @@ from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding import recipient
 from steps.backups.restoring.primary import find_primary
 from steps.clients.mysql.connection import session
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.names import METADATA
 from steps.cluster.operations.restarts.refusals import restart_refusals
 from steps.cluster.operations.restarts.set_primary import require_settled
@@ -99,25 +100,25 @@ def test_role_is_read_from_the_metadata(server, join, role, expected):
 
 def test_primary_cluster_is_writable_but_cannot_become_multi_primary(cluster, join):
     join("'PRIMARY'")
-    require_writable(read_topology(cluster, "demo"), ROOT)
+    require_writable(read_topology(ClusterHandle(cluster, "demo")), ROOT)
     with pytest.raises(Refused, match="a ClusterSet supports only single-primary mode"):
         run(set_topology, "--mode=multi-primary")
 
 
 def test_replica_cluster_refuses_writes_and_planned_switches(cluster, join):
     join("'REPLICA'")
-    snapshot = read_settled_cluster(cluster, "demo", ROOT)
+    snapshot = read_settled_cluster(ClusterHandle(cluster, "demo", ROOT))
     watch = archive_step._ClusterWatch(cluster, snapshot.cluster, str)
     for refused in (
         lambda: require_writable(snapshot.topology, ROOT),
-        lambda: find_primary(cluster, "demo"),
+        lambda: find_primary(ClusterHandle(cluster, "demo")),
         lambda: load_sample_data.call(
             namespace="tiphys", cluster="demo", schema="s", rows=10, seed=1, parallel=1, replace=False
         ),
         lambda: require_settled(snapshot, "demo-0"),
         lambda: archive_step._archive(cluster, None, watch, None, 1),
         lambda: run(set_config, "--settings=group_replication_transaction_size_limit=1000000"),
-        lambda: guards.require_safe(guards.read_facts(cluster, "demo", "run")[0], FAULTS["delete-pod"]),
+        lambda: guards.require_safe(guards.read_facts(ClusterHandle(cluster, "demo"), "run")[0], FAULTS["delete-pod"]),
     ):
         with pytest.raises(Refused, match=REPLICA):
             refused()
@@ -129,7 +130,7 @@ def test_routes_of_a_replica_cluster_are_not_judged(cluster, join):
     join("'REPLICA'")
     cluster.patch("innodbclusters", "demo", {"spec": {"router": {"instances": 1}}})
     try:
-        findings = judge_facts(read_facts(cluster, "demo"))
+        findings = judge_facts(read_facts(ClusterHandle(cluster, "demo")))
     finally:
         cluster.patch("innodbclusters", "demo", {"spec": {"router": {"instances": 0}}})
     (route,) = [finding for finding in findings if finding.check in ("writes", "reads")]

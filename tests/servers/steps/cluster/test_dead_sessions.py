@@ -20,6 +20,7 @@ from steps.clients.mysql.connection import SERVER_PORT, WORKFLOW_ATTRIBUTE, quer
 from steps.cluster.health.named_locks import take_named_lock
 from steps.cluster.model.client import CLUSTER_LABEL
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import SCRATCH_LABEL
 from steps.cluster.operations import dead_sessions
 from steps.cluster.operations.dead_sessions import end_dead_sessions
@@ -138,7 +139,7 @@ def test_reap_frees_the_table_of_a_vanished_dump(shop, kube, enter_pod):
     pod = enter_pod()
     with vanished("backup", shop):
         enter_pod()
-        assert end_dead_sessions(kube, shop.name) == 0
+        assert end_dead_sessions(ClusterHandle(kube, shop.name)) == 0
         with pytest.raises((Temporary, mysql.connector.Error), match="Lock wait timeout"):
             sql(shop.primary, *alter)
         kube.delete("pods", pod)
@@ -161,7 +162,7 @@ def test_only_sessions_of_this_namespaces_dead_steps_are_ended(shop, kube, enter
     opened["move to another site"] = log_in(SourceServer.read(kube, "source").credentials)
     monkeypatch.setenv(own_pod.VARIABLES["namespace"], "other")
     opened["other namespace"] = log_in()
-    assert end_dead_sessions(kube, shop.name) == 3
+    assert end_dead_sessions(ClusterHandle(kube, shop.name)) == 3
     assert {name for name, each in opened.items() if not each.is_connected()} == {"Succeeded", "Failed", "gone"}
 
 
@@ -177,7 +178,7 @@ def test_step_that_starts_during_the_check_is_not_dead(shop, kube, dead, enter_p
         return found
 
     monkeypatch.setattr(kube, "all", list_and_start_step)
-    assert end_dead_sessions(kube, shop.name) == 1
+    assert end_dead_sessions(ClusterHandle(kube, shop.name)) == 1
     assert started and all(each.is_connected() for each in started)
 
 
@@ -188,11 +189,15 @@ def test_failures_are_skipped_and_no_group_is_needed(shop, kube, dead):
     kube.patch("pods", f"{shop.name}-1", {"status": {"podIP": unused_address(96, 77)}}, subresource="status")
     sql(shop.primary, "STOP GROUP_REPLICATION")
     try:
-        assert end_dead_sessions(kube, shop.name) == 1
+        assert end_dead_sessions(ClusterHandle(kube, shop.name)) == 1
     finally:
         shop.primary.join(bootstrap=True)
     kube.delete("secrets", shop.name)
-    assert end_dead_sessions(kube, shop.name) == end_dead_sessions(kube, "not-created-yet") == 0
+    assert (
+        end_dead_sessions(ClusterHandle(kube, shop.name))
+        == end_dead_sessions(ClusterHandle(kube, "not-created-yet"))
+        == 0
+    )
 
 
 @pytest.mark.variation
@@ -202,18 +207,18 @@ def test_statement_of_the_group_may_finish(shop, kube, dead, log_in):
     statement = "SELECT group_replication_get_write_concurrency(), GET_LOCK('pause', 120)"
     running = start_daemon(lambda: query(dead, statement))
     eventually(lambda: query(blocker, "SELECT 1 FROM performance_schema.processlist WHERE info = %s", [statement]))
-    assert end_dead_sessions(kube, shop.name) == 0
+    assert end_dead_sessions(ClusterHandle(kube, shop.name)) == 0
     query(blocker, "DO RELEASE_LOCK('pause')")
     running.result(120)
-    assert end_dead_sessions(kube, shop.name) == 1
+    assert end_dead_sessions(ClusterHandle(kube, shop.name)) == 1
 
 
 @pytest.mark.variation
 def test_scratch_cluster_is_cleared_before_a_load(shop, kube, dead):
-    find_primary(kube, shop.name)
+    find_primary(ClusterHandle(kube, shop.name))
     assert dead.is_connected()
     kube.label("innodbclusters", shop.name, {SCRATCH_LABEL: "run"})
-    find_primary(kube, shop.name)
+    find_primary(ClusterHandle(kube, shop.name))
     assert not dead.is_connected()
 
 
@@ -238,7 +243,7 @@ def nothing(namespace: str, cluster: str, dry_run: bool) -> None:
 )
 def test_dry_runs_and_checks_end_nothing(enter_pod, monkeypatch, runbook, dry_run, ends):
     cleared = []
-    monkeypatch.setattr(dead_sessions, "end_dead_sessions", lambda _, cluster: cleared.append(cluster))
+    monkeypatch.setattr(dead_sessions, "end_dead_sessions", lambda cluster: cleared.append(cluster.name))
     monkeypatch.setenv(step_result.RUNBOOK, runbook)
     enter_pod()
     assert CliRunner().invoke(nothing, ["--namespace=tiphys", "--cluster=new", f"--dry-run={dry_run}"]).exit_code == 0
@@ -266,22 +271,24 @@ def run_restore(shop, kube):
 def run_import(shop, kube):
     shop.bucket.client.put_object(Bucket=shop.bucket.name, Key="a.sql", Body=b"CREATE TABLE a (id INT PRIMARY KEY);")
     file = StoredFile(shop.bucket, "a.sql", None)
-    import_load.import_file(file, find_primary(kube, shop.name), import_load.Request(schema="imported"))
+    import_load.import_file(file, find_primary(ClusterHandle(kube, shop.name)), import_load.Request(schema="imported"))
 
 
 def run_recovery(shop, kube):
     shop.catch_up()
     with suppress(Refused):  # It has got the lock, and has then found that the cluster is not empty.
-        recovery.recover(find_primary(kube, shop.name), shop.plan())
+        recovery.recover(find_primary(ClusterHandle(kube, shop.name)), shop.plan())
 
 
 def run_follower(shop, kube):
-    with control_primary(kube, shop.name, is_follower=True):
+    with control_primary(ClusterHandle(kube, shop.name), is_follower=True):
         pass
 
 
 def run_swap(shop, kube):
-    short_locks.with_short_locks(find_primary(kube, shop.name), ["shop"], lambda connection: query(connection, "DO 0"))
+    short_locks.with_short_locks(
+        find_primary(ClusterHandle(kube, shop.name)), ["shop"], lambda connection: query(connection, "DO 0")
+    )
 
 
 @pytest.mark.variation

@@ -8,7 +8,9 @@ from types import SimpleNamespace
 import pytest
 
 from steps.clients.kube.errors import error_for_status
+from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.cluster_set import ClusterSet
 from steps.cluster.state.divergence import MemberComparison
@@ -130,7 +132,7 @@ def test_pruning_is_refused_if_the_retention_rules_may_be_misspelled(team):
 def test_declared_application_url_is_used(team):
     add_cluster(team, "db")
     declare(team, db="annotations: {app-url: 'http://127.0.0.1:8080/health'}")
-    assert find_app_endpoint(team, "db", None).url == "http://127.0.0.1:8080/health"
+    assert find_app_endpoint(ClusterHandle(team, "db"), None).url == "http://127.0.0.1:8080/health"
 
 
 def test_hourly_check_reports_a_missing_cluster_in_every_format(team, tmp_path, monkeypatch):
@@ -169,13 +171,12 @@ def test_drill_guards_use_the_declaration_and_fail_closed(team, forbid, monkeypa
     snapshot = SimpleNamespace(
         cluster=resource, topology=topology(), ready_routers=1, pending=pending, cluster_set=ClusterSet()
     )
-    monkeypatch.setattr(guards, "root_credentials", lambda *_: None)
     monkeypatch.setattr(guards, "read_settled_cluster", lambda *_: snapshot)
     monkeypatch.setattr(guards, "compare_members", lambda *_: MemberComparison())
-    facts, _ = guards.read_facts(team, "db", "drill")
+    facts, _ = guards.read_facts(ClusterHandle(team, "db", Credentials("root", "")), "drill")
     assert facts.production and guards.refusals(facts, get_fault("crash")) == []
     resource["metadata"]["labels"] = {"tiphys.dev/drills": "allowed"}
     forbid()
-    facts, _ = guards.read_facts(team, "db", "drill")
+    facts, _ = guards.read_facts(ClusterHandle(team, "db", Credentials("root", "")), "drill")
     with pytest.raises(Refused, match="tiphys-clusters cannot be read"):
         guards.require_safe(facts, get_fault("crash"))

@@ -17,6 +17,7 @@ from steps.backups.restoring.load import restore_from
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.settings import Settings
 from steps.cluster.health.accounts import check_accounts
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.mysqlbackup import new_mysqlbackup
 from steps.cluster.state.operator.accounts import create_admin_statements, names_in_secrets, revoke_foreign_access
 from steps.orchestration.verification.compare import CompareOptions
@@ -153,7 +154,7 @@ def test_copy_of_data_files_rejects_the_earlier_passwords(source, secrets, earli
         " VALUES (1, JSON_OBJECT('recoveryAccountUser', 'mysql_innodb_cluster_1000'))",
     )
     recipient.remove_source_state(Target(server.address, ROOT), type("Manifest", (), {"physical": None}))
-    revoke_foreign_access(secrets, "demo", server.address, ROOT)
+    revoke_foreign_access(ClusterHandle(secrets, "demo"), server.address, ROOT)
     kept = ["mysql_innodb_cluster_1000", *SIMILAR, LOOKALIKE]
     assert accepted(server, *earlier, *generated, "mysqlbackup", *kept) == kept
     assert recipient.accepts(server.address, login_as("mysqlbackup", "own"))
@@ -178,7 +179,7 @@ def test_operator_dump_excludes_the_internal_and_unneeded_accounts_by_name(shop,
             secrets, topology, ROOT, shop.bucket, environment, include=include, exclude=(), parallel=1
         )
     (request,) = requests
-    assert set(request.source.operator_accounts) == {*names_in_secrets(secrets, "demo"), *SOURCE}
+    assert set(request.source.operator_accounts) == {*names_in_secrets(ClusterHandle(secrets, "demo")), *SOURCE}
     resource = new_mysqlbackup("b", "demo", Settings(bucket="tests"), request.options, "", "root")
     excluded = resource["spec"]["backupProfile"]["dumpInstance"]["dumpOptions"]["excludeUsers"]
     expected = {*SOURCE, SHELL, *(SIMILAR if include else ())}

@@ -4,6 +4,7 @@ import pytest
 
 from steps.cluster.health.config_drift import judge_components, judge_members_settings
 from steps.cluster.health.finding import OK
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.unconfigured import ADDED, unconfigured_annotation, unconfigured_servers
 from steps.cluster.operations.inherited_config import inherit_configuration
 from steps.cluster.operations.new_servers import configure_server
@@ -52,7 +53,7 @@ def test_new_member_gets_what_the_others_agree_on(own_group, kube):
     assert differences() == [f"{COMPONENT} is missing on demo-2"]
     before = dict(sql(new, PERSISTED_SQL))
     for _ in range(2):
-        inherit_configuration(read_topology(kube, "demo"), "demo-2", ROOT)
+        inherit_configuration(read_topology(ClusterHandle(kube, "demo")), "demo-2", ROOT)
     assert differences() == []
     assert sql(new, VALUES) == sql(old[0], VALUES)
     added = dict(sql(new, PERSISTED_SQL)).keys() - before.keys()
@@ -68,7 +69,7 @@ def test_unconfigured_primary_is_not_a_source_of_settings(own_group, kube):
     sql(promoted, PROMOTE)
     kube.annotate("innodbclusters", "demo", {unconfigured_annotation(pod): ADDED for pod in ("demo-1", "demo-2")})
     for pod in ("demo-1", "demo-2"):
-        configure_server(kube, read_topology(kube, "demo"), pod, ROOT)
+        configure_server(kube, read_topology(ClusterHandle(kube, "demo")), pod, ROOT)
     assert [sql(each, "SELECT @@global.time_zone, @@partial_revokes") for each in own_group] == [[("+09:00", 1)]] * 3
     assert unconfigured_servers(kube.cluster("demo")) == {}
 
@@ -82,7 +83,7 @@ def test_returning_member_ends_with_the_values_of_the_others(own_group, kube):
     for server in old:
         sql(server, PROMOTE, "SET PERSIST character_set_server = latin1", "SET PERSIST collation_server = latin1_bin")
         sql(server, "SET PERSIST innodb_io_capacity_max = 60000", "SET PERSIST innodb_io_capacity = 40000")
-    assert inherit_configuration(read_topology(kube, "demo"), "demo-2", ROOT) == []
+    assert inherit_configuration(read_topology(ClusterHandle(kube, "demo")), "demo-2", ROOT) == []
     servers = read_servers(server_addresses(kube.servers("demo")), ROOT, 30)
     assert [each.severity for each in judge_members_settings(servers)] == [OK]
     for statement in (PERSISTED_SQL, "TABLE mysql.plugin", "TABLE mysql.component", "SELECT @@offline_mode"):
@@ -96,8 +97,8 @@ def test_setting_that_needs_a_restart_is_named(own_group, kube):
     back.start()
     back.wait()
     back.join()
-    eventually(lambda: read_topology(kube, "demo").is_whole)
+    eventually(lambda: read_topology(ClusterHandle(kube, "demo")).is_whole)
     take_caveats()
-    assert inherit_configuration(read_topology(kube, "demo"), "demo-2", ROOT) == ["ft_min_word_len"]
+    assert inherit_configuration(read_topology(ClusterHandle(kube, "demo")), "demo-2", ROOT) == ["ft_min_word_len"]
     [caveat] = take_caveats()
     assert "ft_min_word_len" in caveat.reason and "ft_min_word_len" not in dict(sql(back, PERSISTED_SQL))

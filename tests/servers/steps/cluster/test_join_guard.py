@@ -12,6 +12,7 @@ from steps.backups.dumping.watchdog import read_waiters
 from steps.clients.mysql.connection import query, session
 from steps.cluster.health.join_guard import check_join_guard
 from steps.cluster.locks.record import ClusterLock
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.operations import join_guard, join_guard_event
 from steps.cluster.operations.join_guard import guarding_joins
@@ -69,7 +70,7 @@ def untagged_writes(server, expected):
 def test_guard_writes_once_after_a_tagged_transaction_and_follows_the_primary(kube, group):
     sql(group[0], WRITE)
     schemas = sql(group[0], "SHOW SCHEMAS")
-    with guarding_joins(kube, "demo"):
+    with guarding_joins(ClusterHandle(kube, "demo")):
         with untagged_writes(group[0], 1):
             sql(group[0], WRITE)
         for server in (group[1], group[0]):
@@ -88,7 +89,7 @@ def test_earlier_tagged_transaction_is_followed_once_a_backup_has_ended(kube, gr
         query(backup, "LOCK INSTANCE FOR BACKUP")
         with pytest.raises(Exception, match="Lock wait timeout"):
             sql(group[0], "SET lock_wait_timeout = 1", "CREATE USER joiner")
-        with guarding_joins(kube, "demo"):
+        with guarding_joins(ClusterHandle(kube, "demo")):
             for _ in range(10):
                 time.sleep(join_guard.POLL_SECONDS)
                 assert STATEMENT not in str(query(backup, "SHOW PROCESSLIST"))
@@ -102,7 +103,7 @@ def test_read_only_server_does_not_log_the_statement(group):
 
 
 def test_missing_cluster_is_only_logged(kube, capsys):
-    with guarding_joins(kube, "missing"):
+    with guarding_joins(ClusterHandle(kube, "missing")):
         eventually(lambda: "join-guard-interrupted" in capsys.readouterr().err)
 
 
@@ -153,15 +154,15 @@ def reproduce(group):
 def with_events(kube):
     kube.label("innodbclusters", "demo", {JOIN_GUARD: "on"})
     try:
-        assert reconcile_guard_events(kube, "demo") == []
+        assert reconcile_guard_events(ClusterHandle(kube, "demo")) == []
         yield
     finally:
         kube.label("innodbclusters", "demo", {JOIN_GUARD: None})
-        assert reconcile_guard_events(kube, "demo") == []
+        assert reconcile_guard_events(ClusterHandle(kube, "demo")) == []
 
 
 def finding(kube):
-    (found,) = check_join_guard(kube.cluster("demo"), read_topology(kube, "demo"), ROOT, 5)
+    (found,) = check_join_guard(kube.cluster("demo"), read_topology(ClusterHandle(kube, "demo")), ROOT, 5)
     return found
 
 
@@ -187,7 +188,7 @@ def test_event_guards_every_primary_without_a_step_and_leaves_no_trace(kube, gro
     before = [sql(server, state) for server in group]
     with with_events(kube):
         assert [sql(server, state) for server in group] == before
-        assert read_group_events(read_topology(kube, "demo"), ROOT).intended == {}
+        assert read_group_events(read_topology(ClusterHandle(kube, "demo")), ROOT).intended == {}
         for server in (group[2], group[0]):
             sql(server, PROMOTE)
             with untagged_writes(server, 1):
@@ -230,7 +231,7 @@ def test_event_waits_for_a_backup_and_a_stalled_scheduler_is_started_again(kube,
         eventually(lambda: not query(backup, scheduler))
         query(backup, "UNLOCK TABLES")
         query(backup, "UNLOCK INSTANCE")
-        reconcile_guard_events(kube, "demo")
+        reconcile_guard_events(ClusterHandle(kube, "demo"))
         eventually(lambda: query(backup, scheduler))
 
 
@@ -274,7 +275,7 @@ def test_polling_stays_out_of_the_query_logs(kube, group, capsys):
     files = [Path(name) for name in sql(primary, "SELECT @@slow_query_log_file, @@general_log_file")[0]]
     sql(primary, *(f"SET GLOBAL {name} = {value}" for name, value in logs.items()))
     try:
-        with with_events(kube), guarding_joins(kube, "demo"):
+        with with_events(kube), guarding_joins(ClusterHandle(kube, "demo")):
             eventually(lambda: "join-guard-started" in capsys.readouterr().err)
             loop = wait_for_loop(primary)
             time.sleep(0.5)
@@ -306,7 +307,9 @@ def test_event_reacts_to_a_tagged_transaction_without_its_periodic_check(kube, g
 @pytest.mark.both_versions
 def test_event_of_an_earlier_release_counts_as_a_guard_and_is_replaced(kube, group, monkeypatch):
     def are_current():
-        return {read_guard_event(member, ROOT).is_current for member in read_topology(kube, "demo").members}
+        return {
+            read_guard_event(member, ROOT).is_current for member in read_topology(ClusterHandle(kube, "demo")).members
+        }
 
     released = (PROJECT / "tests/data/join-guard-0.5.0.sql").read_text()
     monkeypatch.setattr(join_guard_event, "event_definition", lambda _: released)
@@ -315,7 +318,7 @@ def test_event_of_an_earlier_release_counts_as_a_guard_and_is_replaced(kube, gro
         monkeypatch.undo()
         earlier = wait_for_loop(group[0])
         assert are_current() == {False} and finding(kube).severity == "ok"
-        assert reconcile_guard_events(kube, "demo") == []
+        assert reconcile_guard_events(ClusterHandle(kube, "demo")) == []
         assert are_current() == {True}
         eventually(lambda: wait_for_loop(group[0]) != earlier)
         tag(group[0])
@@ -329,7 +332,7 @@ def test_joining_member_is_shifted_only_without_the_guard(kube, group):
             assert not any(reproduce(group) for _ in range(3))
             with slow_commits(group[0]):
                 assert not any(reproduce(group) for _ in range(5))
-        with guarding_joins(kube, "demo"):
+        with guarding_joins(ClusterHandle(kube, "demo")):
             assert not any(reproduce(group) for _ in range(3))
         assert any(reproduce(group) for _ in range(8)), "this MySQL version may have fixed the bug"
     finally:
@@ -344,14 +347,14 @@ def test_joining_member_is_shifted_only_without_the_guard(kube, group):
 @pytest.mark.variation
 def test_event_whose_definer_was_dropped_is_replaced(kube, group):
     kube.label("innodbclusters", "demo", {JOIN_GUARD: "on"})
-    primary = read_topology(kube, "demo").primary
+    primary = read_topology(ClusterHandle(kube, "demo")).primary
     [server] = [each for each in group if each.address == primary.address]
     try:
-        eventually(lambda: not reconcile_guard_events(kube, "demo"))
+        eventually(lambda: not reconcile_guard_events(ClusterHandle(kube, "demo")))
         sql(server, "SET sql_log_bin = OFF", f"ALTER DEFINER = dropped EVENT {guard_sql.EVENT} ENABLE")
         assert not read_guard_event(primary, ROOT).guards_group
-        eventually(lambda: not reconcile_guard_events(kube, "demo"))
+        eventually(lambda: not reconcile_guard_events(ClusterHandle(kube, "demo")))
         assert read_guard_event(primary, ROOT).guards_group
     finally:
         kube.label("innodbclusters", "demo", {JOIN_GUARD: None})
-        eventually(lambda: not reconcile_guard_events(kube, "demo"))
+        eventually(lambda: not reconcile_guard_events(ClusterHandle(kube, "demo")))

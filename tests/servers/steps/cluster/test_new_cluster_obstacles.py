@@ -8,6 +8,7 @@ import yaml
 from steps.backups.scratch.cluster import create_or_resume, scratch_name
 from steps.backups.scratch.records import VerificationRequest
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.creation import plan_cluster
 from steps.cluster.model.spec.innodbcluster import ClusterRequest
 from steps.cluster.operations.creation.startup import (
@@ -42,14 +43,14 @@ def limits(kube, monkeypatch):
 
 
 def create(kube, **request):
-    create_or_update(kube, "shop", ClusterRequest(3, 2, **request))
+    create_or_update(ClusterHandle(kube, "shop"), ClusterRequest(3, 2, **request))
     return kube.cluster("shop")
 
 
 @variation
 def test_each_cluster_gets_its_own_server_ids_unless_a_profile_sets_them(kube):
     def base_of(name):
-        return plan_cluster(kube, name, ClusterRequest(3, 2)).spec["baseServerId"]
+        return plan_cluster(ClusterHandle(kube, name), ClusterRequest(3, 2)).spec["baseServerId"]
 
     assert create(kube).spec["baseServerId"] > 1100
     assert base_of("one") == base_of("one") and abs(base_of("one") - base_of("two")) >= 100

@@ -15,6 +15,7 @@ from steps.clients.mysql.tls import UnverifiedPeer
 from steps.cluster.health.members import _judge_unverified
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import credentials_for as login_of
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import read_topology
 from steps.core.errors import Refused, Temporary
 from steps.drills.workload.clock import Clock
@@ -106,7 +107,7 @@ def test_other_program_at_a_pods_address_gets_no_login(kube, root, tmp_path, mon
     original = Kube.open_port_forward
     monkeypatch.setattr(Kube, "open_port_forward", lambda kube, _, port: original(kube, "demo-0", port))
     with pod(kube, "demo-1", OTHER, "mysqld"), other_program(tmp_path) as received:
-        topology = read_topology(kube, "demo", credentials=root)
+        topology = read_topology(ClusterHandle(kube, "demo", root))
         eventually(lambda: len(received) == 2)
         assert received == [b"", b""]
     [finding] = _judge_unverified(topology)
@@ -145,7 +146,7 @@ def test_new_certificate_of_a_pod_is_accepted(server, root, present, forwards):
 def test_unreadable_certificate_is_reported_with_its_cause(kube, root, monkeypatch, status, error, message):
     fail_forwards(monkeypatch, status, "the kubelet is away")
     with pytest.raises(error, match=f"Did not log in to demo-0: .*{message}"):
-        read_topology(kube, "demo", credentials=root)
+        read_topology(ClusterHandle(kube, "demo", root))
 
 
 def test_rejected_address_is_paused_so_that_the_server_does_not_block_the_host(

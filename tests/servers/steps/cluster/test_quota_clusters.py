@@ -9,6 +9,7 @@ from steps.backups.scratch.cluster import create_or_resume, scratch_name
 from steps.backups.scratch.records import VerificationRequest
 from steps.clients.kube.api import Object
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.model.spec.source import SourceSpec
 from steps.runbooks.deploy_cluster.step import create_or_update
@@ -33,8 +34,8 @@ def test_deployed_restored_and_scratch_clusters_get_limits(kube: Kube, monkeypat
     scratch = scratch_name("old", "verify-1")
     order = VerificationRequest("verify-1", "tiphys", "old", "b", "s3://x", "full", "", scratch=scratch)
 
-    create_or_update(kube, "new", request, earlier=None)
-    create_copy.create(kube, "copy", SourceSpec("old", source["spec"]), request, 1)
+    create_or_update(ClusterHandle(kube, "new"), request, earlier=None)
+    create_copy.create(ClusterHandle(kube, "copy"), SourceSpec("old", source["spec"]), request, 1)
     create_or_resume(kube, order, "verify-1")
 
     for name in ("new", "copy", scratch):
@@ -43,7 +44,7 @@ def test_deployed_restored_and_scratch_clusters_get_limits(kube: Kube, monkeypat
         assert len(containers) == 5 and all(each["resources"]["limits"]["cpu"] for each in containers), name
         in_stand_in = merged({"initContainers": [{"name": "initmysql"}]}, pod)["initContainers"]
         assert [each["name"] for each in in_stand_in] == ["initmysql"]
-    assert create_or_update(kube, "new", request, earlier=None) == "unchanged"
+    assert create_or_update(ClusterHandle(kube, "new"), request, earlier=None) == "unchanged"
 
 
 @pytest.mark.variation

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from steps.cluster.health.replicas import check_replicas
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.cluster_set import cluster_set_of
 from steps.cluster.state.topology import read_topology
 from steps.cluster.state.waiting import read_cluster
@@ -24,7 +25,7 @@ def objects(kube, group):
 
 def test_read_replica_that_does_not_replicate_is_reported(kube, group, tmp_path):
     def finding():
-        [found] = check_replicas(kube, read_cluster(kube, "demo", ROOT), ROOT, 30)
+        [found] = check_replicas(kube, read_cluster(ClusterHandle(kube, "demo", ROOT)), ROOT, 30)
         return f"{found.severity}: {found.seen}"
 
     kube.patch_cluster("demo", {"spec": {"readReplicas": [{"name": "reports", "baseServerId": 7}]}})
@@ -46,7 +47,7 @@ def test_read_replica_that_does_not_replicate_is_reported(kube, group, tmp_path)
 
 
 def test_role_that_cannot_be_read_is_not_taken_for_none(kube):
-    topology = read_topology(kube, "demo")
+    topology = read_topology(ClusterHandle(kube, "demo"))
     assert cluster_set_of(topology, ROOT).switch_refusals("demo") == []
     unknown = cluster_set_of(topology, replace(ROOT, password="wrong"))
     [reason] = unknown.switch_refusals("demo")

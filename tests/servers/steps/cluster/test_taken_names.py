@@ -6,6 +6,7 @@ from steps.backups.scratch.cluster import create_or_resume, remove
 from steps.clients.kube.errors import Forbidden
 from steps.cluster.locks import journal
 from steps.cluster.model.client import CLUSTER_LABEL, CLUSTERS, Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec import taken_names
 from steps.cluster.model.spec.creation import plan_cluster
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
@@ -85,7 +86,7 @@ def test_deployment_names_every_object_in_the_way_and_creates_nothing(kube, dry_
 def test_name_of_another_cluster_is_taken_before_its_objects_exist(kube, first, second):
     existing(kube, first)
     with pytest.raises(Refused, match=rf"Service shop-instances \(of InnoDBCluster {first}\)"):
-        plan_cluster(kube, second, REQUEST)
+        plan_cluster(ClusterHandle(kube, second), REQUEST)
 
 
 def test_read_replica_cannot_take_the_objects_of_another_cluster(kube):
@@ -100,14 +101,14 @@ def test_similar_name_of_another_kind_is_free(kube):
     owner = existing(kube).owner_reference
     add(kube, "Deployment", "shop-router", owner)
     add(kube, "Secret", "shop-router", owner)
-    assert plan_cluster(kube, "shop-router", REQUEST)
+    assert plan_cluster(ClusterHandle(kube, "shop-router"), REQUEST)
 
 
 def test_own_objects_do_not_refuse_a_resumed_run(kube):
-    create_or_update(kube, "shop", REQUEST, earlier=None)
+    create_or_update(ClusterHandle(kube, "shop"), REQUEST, earlier=None)
     add(kube, "StatefulSet", "shop", kube.cluster("shop").owner_reference)
-    assert create_or_update(kube, "shop", REQUEST, earlier=None) == "unchanged"
-    assert plan_cluster(kube, "shop", REQUEST)
+    assert create_or_update(ClusterHandle(kube, "shop"), REQUEST, earlier=None) == "unchanged"
+    assert plan_cluster(ClusterHandle(kube, "shop"), REQUEST)
 
 
 def test_kept_secrets_volumes_and_a_named_account_are_no_obstacle(kube):
@@ -116,13 +117,13 @@ def test_kept_secrets_volumes_and_a_named_account_are_no_obstacle(kube):
     add(kube, "PersistentVolumeClaim", "datadir-shop-0")
     add(kube, "ServiceAccount", "shop-sidecar-sa")
     set_profiles(kube, default={"serviceAccountName": "shop-sidecar-sa"})
-    assert create_or_update(kube, "shop", REQUEST, earlier=None) == "created"
+    assert create_or_update(ClusterHandle(kube, "shop"), REQUEST, earlier=None) == "created"
 
 
 def test_root_secret_without_a_password_is_taken(kube):
     add(kube, "Secret", "shop-root", stringData={"token": "a"})
     with pytest.raises(Refused, match="Secret shop-root"):
-        plan_cluster(kube, "shop", REQUEST)
+        plan_cluster(ClusterHandle(kube, "shop"), REQUEST)
 
 
 def test_objects_of_a_deleted_cluster_are_awaited(kube, fast_clock, monkeypatch):
@@ -134,10 +135,10 @@ def test_objects_of_a_deleted_cluster_are_awaited(kube, fast_clock, monkeypatch)
     monkeypatch.setattr(Kube, "find", lambda self, *key: left.get(key) or real(self, *key))
     monkeypatch.setattr(taken_names, "_COLLECTION_SECONDS", 2)
     with pytest.raises(Temporary, match=r"being deleted: StatefulSet shop\. Nothing was created"):
-        plan_cluster(kube, "shop", REQUEST)
+        plan_cluster(ClusterHandle(kube, "shop"), REQUEST)
     stopping = {("statefulsets", "shop"): left.pop(("statefulsets", "shop"))}
     monkeypatch.setattr(Kube, "find", lambda self, *key: stopping.pop(key, None) or left.get(key) or real(self, *key))
-    assert plan_cluster(kube, "shop", REQUEST)
+    assert plan_cluster(ClusterHandle(kube, "shop"), REQUEST)
 
 
 def test_unreadable_kind_fails_the_plan_and_withholds_the_deletion(kube, monkeypatch):
@@ -150,7 +151,7 @@ def test_unreadable_kind_fails_the_plan_and_withholds_the_deletion(kube, monkeyp
 
     monkeypatch.setattr(Kube, "find", find)
     with pytest.raises(Forbidden):
-        plan_cluster(kube, "shop", REQUEST)
+        plan_cluster(ClusterHandle(kube, "shop"), REQUEST)
     assert correction_advice(kube, existing(kube), [Obstacle("volume", "", "")]) == []
 
 
@@ -196,9 +197,9 @@ def test_service_without_an_owner_is_foreign_unless_it_selects_the_cluster(kube)
 def test_volume_of_another_workload_is_not_offered_for_deletion(kube, monkeypatch):
     monkeypatch.delenv("S3_BUCKET", raising=False)
     add(kube, "PersistentVolumeClaim", "datadir-shop-0")
-    assert "delete pvc" not in str(deleted_cluster(kube, "shop"))
+    assert "delete pvc" not in str(deleted_cluster(ClusterHandle(kube, "shop")))
     kube.label("persistentvolumeclaims", "datadir-shop-0", {CLUSTER_LABEL: "shop"})
-    assert "delete pvc datadir-shop-0" in str(deleted_cluster(kube, "shop"))
+    assert "delete pvc datadir-shop-0" in str(deleted_cluster(ClusterHandle(kube, "shop")))
 
 
 def test_unused_volume_of_another_workload_is_left_out_of_scaling_and_resizing(kube):

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 import pytest
 
 from steps.clients.mysql.connection import query, session
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.activity import administrators
 from steps.drills.faults.fault import FaultContext
 from steps.drills.faults.registry import FAULTS
@@ -30,7 +31,7 @@ def account(group, monkeypatch):
 
 
 def refusals(kube, fault="delete-pod"):
-    return FAULTS[fault].cluster_preconditions(FaultContext(kube, "demo", ROOT), None)
+    return FAULTS[fault].cluster_preconditions(FaultContext(ClusterHandle(kube, "demo", ROOT)), None)
 
 
 @contextmanager

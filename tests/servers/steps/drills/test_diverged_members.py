@@ -12,6 +12,7 @@ from steps.clients.mysql.binlog import recent_commits
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.data import judge_divergence
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state import ledger as ledger_table
 from steps.cluster.state.divergence import compare_members
 from steps.cluster.state.topology import read_topology
@@ -83,7 +84,7 @@ def undo(run):
 
 
 def compared(kube):
-    return compare_members(read_topology(kube, "demo"), ROOT)
+    return compare_members(read_topology(ClusterHandle(kube, "demo")), ROOT)
 
 
 def assert_agree(kube, group, transactions=1):
@@ -95,7 +96,7 @@ def assert_agree(kube, group, transactions=1):
 
 def findings(kube, errant=None):
     comparison = compared(kube)
-    found = diverged_findings(kube, read_cluster(kube, "demo", ROOT), ROOT, errant or {}, comparison)
+    found = diverged_findings(kube, read_cluster(ClusterHandle(kube, "demo", ROOT)), ROOT, errant or {}, comparison)
     return found or judge_divergence(comparison)
 
 
@@ -174,12 +175,14 @@ def test_reused_gtid_is_critical_and_is_avoided_by_backups(kube, group, bucket, 
         sql(group[0], insert(), insert())
     sql(group[0], "FLUSH LOCAL BINARY LOGS", *[insert()] * 20)
     catch_up(group)
-    assert executed(group[0]) == executed(group[2]) and read_topology(kube, "demo").is_whole
+    assert executed(group[0]) == executed(group[2]) and read_topology(ClusterHandle(kube, "demo")).is_whole
 
     (finding,) = findings(kube)
     assert finding.severity == "critical" and [each.risk for each in finding.advice] == ["none", "data-loss"]
     assert f"first {gtid} (demo-0: one from " in finding.seen and "demo-2: an empty one" in finding.seen
-    assert any(gtid in reason for reason in refusals(read_facts(kube, "demo", "run-1")[0], FAULTS["crash"]))
+    assert any(
+        gtid in reason for reason in refusals(read_facts(ClusterHandle(kube, "demo"), "run-1")[0], FAULTS["crash"])
+    )
     for options in ({"server": "demo-2"}, {"method": "operator"}):
         with pytest.raises(Refused, match="could read such a member"):
             back_up(**options)
@@ -214,7 +217,7 @@ def test_member_whose_applier_failed_is_backed_up_once(kube, group, bucket, monk
     on_secondary(group[2], "SET sql_log_bin = 0", "INSERT INTO shop.t (id) VALUES (1), (2)")
     sql(group[0], "INSERT INTO shop.t (id) VALUES (1)")
     try:
-        eventually(lambda: read_topology(kube, "demo").member_in_pod("demo-2") is None)
+        eventually(lambda: read_topology(ClusterHandle(kube, "demo")).member_in_pod("demo-2") is None)
         assert "error 1062" in findings(kube)[0].seen and advised(kube) == ["backup", "rebuild-member"]
         taken = back_up(allow_diverged=True, server="demo-2", include=None)
         assert taken.rows == 2 and taken.backup not in [

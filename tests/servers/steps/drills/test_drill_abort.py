@@ -17,6 +17,7 @@ from steps.clients.kube.errors import Unreachable
 from steps.clients.mysql.connection import close, query
 from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.settings import SETTINGS
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.topology import Topology, majority_topology, read_views
@@ -173,7 +174,7 @@ def drill(
             then()
 
     facts = DrillFacts("demo", "run-1", {"tiphys.dev/drills": "allowed"}, "on", fake_kube.topology(), 1, 1)
-    context = FaultContext(cast(Kube, fake_kube), "demo", ROOT)
+    context = FaultContext(ClusterHandle(cast(Kube, fake_kube), "demo", ROOT))
     watcher = threading.Thread(target=disturb, daemon=True)
     watcher.start()
     try:
@@ -211,7 +212,11 @@ def test_drill_is_refused_if_the_primary_changes_before_injection(fake_kube: Fak
     parameters = DrillParameters(steady_seconds=1.0, writers=2, readers=0, timeout_seconds=30.0, hold_seconds=1.0)
     with pytest.raises(Refused, match=f"was chosen as the target .current primary: {other.pod}"):
         Drill(
-            facts, FaultContext(cast(Kube, fake_kube), "demo", ROOT), FAULTS["freeze"], parameters, stop_reason=switch
+            facts,
+            FaultContext(ClusterHandle(cast(Kube, fake_kube), "demo", ROOT)),
+            FAULTS["freeze"],
+            parameters,
+            stop_reason=switch,
         ).measure()
     assert all(state(server) != "T" for server in fake_kube.servers_)
 
@@ -265,7 +270,7 @@ def test_fault_that_cannot_be_stopped_makes_the_drill_invalid(fake_kube: FakeKub
         "container": found.target.initial_pod.container,
     }
     saved_state |= {"process": {"pid": process.pid, "started": process.started}}  # type: ignore[dict-item]
-    assert FAULTS["freeze"].undo(FaultContext(cast(Kube, fake_kube), "demo", ROOT), saved_state) != []
+    assert FAULTS["freeze"].undo(FaultContext(ClusterHandle(cast(Kube, fake_kube), "demo", ROOT)), saved_state) != []
     assert state(primary) != "T"
 
 

@@ -14,6 +14,7 @@ import pytest
 from steps.clients.kube import cordon
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import BadParameters, Refused, StepError
@@ -87,7 +88,7 @@ def nodes_and_pods(kube: Kube) -> Iterator[None]:
 
 
 def test_node_is_found_by_role_or_name(kube: Kube) -> None:
-    primary = inspect_node(kube, "demo", topology(), OPTIONS)
+    primary = inspect_node(ClusterHandle(kube, "demo"), topology(), OPTIONS)
     assert (primary.node, primary.member.pod, primary.is_primary) == ("node-1", "demo-0", True)
     assert (
         [item.pod for item in primary.to_evict] == ["demo-0"]
@@ -95,23 +96,25 @@ def test_node_is_found_by_role_or_name(kube: Kube) -> None:
         and not primary.missing_permissions
     )
     assert [(item.name, item.allowed, len(item.pods)) for item in primary.budgets] == [("tiphys/demo-pdb", 0, 1)]
-    second = inspect_node(kube, "demo", topology(), replace(OPTIONS, target="secondary"))
+    second = inspect_node(ClusterHandle(kube, "demo"), topology(), replace(OPTIONS, target="secondary"))
     assert (second.node, second.member.pod, second.is_primary) == ("node-2", "demo-1", False)
-    named = inspect_node(kube, "demo", topology(), replace(OPTIONS, target="node", node="node-2"))
+    named = inspect_node(ClusterHandle(kube, "demo"), topology(), replace(OPTIONS, target="node", node="node-2"))
     assert named.servers == ["demo-1", "demo-2"] and not named.is_primary
     with pytest.raises(BadParameters, match="No member of demo is on node 'node-9'"):
-        inspect_node(kube, "demo", topology(), replace(OPTIONS, target="node", node="node-9"))
+        inspect_node(ClusterHandle(kube, "demo"), topology(), replace(OPTIONS, target="node", node="node-9"))
     with pytest.raises(BadParameters, match="requires the node parameter"):
-        inspect_node(kube, "demo", topology(), replace(OPTIONS, target="node"))
+        inspect_node(ClusterHandle(kube, "demo"), topology(), replace(OPTIONS, target="node"))
     with pytest.raises(Refused, match="instead of 'node-2'"):
-        inspect_node(kube, "demo", topology(), replace(OPTIONS, node="node-2"))
+        inspect_node(ClusterHandle(kube, "demo"), topology(), replace(OPTIONS, node="node-2"))
 
 
 def test_approval_covers_more_pods_but_no_other_node_or_loss(kube, monkeypatch, tmp_path):
     monkeypatch.setattr(step, "read_facts", lambda *_: (facts(), None))
     monkeypatch.setattr(step, "run_drill", Mock(side_effect=Killed))
     approve(
-        monkeypatch, tmp_path, lambda: approved_plan.request(scope(inspect_node(kube, "demo", topology(), OPTIONS)))
+        monkeypatch,
+        tmp_path,
+        lambda: approved_plan.request(scope(inspect_node(ClusterHandle(kube, "demo"), topology(), OPTIONS))),
     )
     owners = kube.get("pods", "demo-0")["metadata"]["ownerReferences"]
 
@@ -149,7 +152,7 @@ def test_refused_drill_needs_its_exit_handler_only_if_it_has_the_lock(
     monkeypatch.setenv("TIPHYS_WORKFLOW", "run-1")
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
     if is_locked:
-        journal.add(kube, "demo", cluster_lock.ClusterLock("run-1", "crash", cluster_lock.now()))
+        journal.add(ClusterHandle(kube, "demo"), cluster_lock.ClusterLock("run-1", "crash", cluster_lock.now()))
     with pytest.raises(Refused):
         command.call(namespace="tiphys", cluster="demo", workflow="run-1", **options)
     journal.remove(kube, "run-1")
@@ -166,7 +169,7 @@ def test_null_selector_covers_no_pod_and_empty_selector_covers_all(
     kube.delete("poddisruptionbudgets", "demo-pdb")
     budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "other"}}
     kube.create("poddisruptionbudgets", {**budget, "spec": {"maxUnavailable": 0, "selector": selector}})
-    inventory = inspect_node(kube, "demo", topology(), OPTIONS)
+    inventory = inspect_node(ClusterHandle(kube, "demo"), topology(), OPTIONS)
     assert [(item.name, len(item.pods)) for item in inventory.budgets] == expected
 
 
@@ -195,7 +198,7 @@ def test_other_cluster_on_the_node_must_also_allow_drills(
     pod = {"containers": [{"name": "mysql", "image": "localhost/host:1"}], "nodeName": "node-1"}
     meta = {"name": "shop-1", "labels": shop_labels, "ownerReferences": owner}
     kube.create("pods", {"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": pod})
-    reasons = refusals(facts(), DrainNode(inspect_node(kube, "demo", topology(), OPTIONS), OPTIONS))
+    reasons = refusals(facts(), DrainNode(inspect_node(ClusterHandle(kube, "demo"), topology(), OPTIONS), OPTIONS))
     if not problem:
         assert reasons == []
         return
@@ -215,20 +218,20 @@ def router(kube: Kube, name: str, node: str) -> None:
 def test_router_on_a_node_without_the_primary_is_preferred(kube: Kube) -> None:
     options = replace(OPTIONS, target="router", unmanaged=True)
     with pytest.raises(Refused, match="no Router of demo is ready"):
-        inspect_node(kube, "demo", topology(), options)
+        inspect_node(ClusterHandle(kube, "demo"), topology(), options)
     router(kube, "demo-router-a", "node-1")
-    alone = inspect_node(kube, "demo", topology(), options)
+    alone = inspect_node(ClusterHandle(kube, "demo"), topology(), options)
     assert (alone.router, alone.node, alone.is_primary) == ("demo-router-a", "node-1", True), "this is the only Router"
     router(kube, "demo-router-b", "node-2")
-    apart = inspect_node(kube, "demo", topology(), options)
+    apart = inspect_node(ClusterHandle(kube, "demo"), topology(), options)
     assert (apart.router, apart.node, apart.is_primary) == ("demo-router-b", "node-2", False)
     assert apart.member.pod == "demo-0" and apart.routers_ready == 2
     kube.create("nodes", {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "node-3"}})
     router(kube, "demo-router-c", "node-3")
-    empty = inspect_node(kube, "demo", topology(), options)
+    empty = inspect_node(ClusterHandle(kube, "demo"), topology(), options)
     assert empty.node == "node-3" and empty.servers == [], "no member is evicted"
     assert refusals(facts(), DrainNode(empty, options)) == []
-    again = inspect_node(kube, "demo", topology(), replace(options, node="node-2"))
+    again = inspect_node(ClusterHandle(kube, "demo"), topology(), replace(options, node="node-2"))
     assert again.router == "demo-router-b", "the previously chosen node is kept"
 
 
@@ -263,7 +266,7 @@ def test_volume_bound_to_the_node_is_reported_as_unmovable(kube: Kube) -> None:
                 "spec": {"containers": [container], "nodeName": "node-1", "volumes": volumes},
             },
         )
-    inventory = inspect_node(kube, "demo", topology(), OPTIONS)
+    inventory = inspect_node(ClusterHandle(kube, "demo"), topology(), OPTIONS)
     uids = {item.pod: item.uid for item in inventory.to_evict}
     assert inventory.open_nodes == ["node-2"]
     assert dict(inventory.unmovable_claims) == {uids["with-local"]: ["local"]}
@@ -282,7 +285,7 @@ def test_step_of_another_cluster_blocks_the_drain_unless_it_is_evictable(kube, i
     pod["metadata"]["ownerReferences"][0]["controller"] = True
     pod["spec"]["containers"][0]["args"] = ["--cluster=bank", "--namespace=tiphys"]
     kube.create("pods", pod)
-    inventory = inspect_node(kube, "demo", topology(), OPTIONS)
+    inventory = inspect_node(ClusterHandle(kube, "demo"), topology(), OPTIONS)
     reasons = refusals(facts(), DrainNode(inventory, OPTIONS))
     assert any("evict dump of cluster tiphys/bank" in each for each in reasons) != is_evictable
     text = plan(facts(), inventory, OPTIONS, 60, hands_over=False, dry_run=True, backups=[])
@@ -290,8 +293,8 @@ def test_step_of_another_cluster_blocks_the_drain_unless_it_is_evictable(kube, i
 
 
 def test_removed_node_proves_that_the_cordon_has_ended(kube):
-    fault = DrainNode(inspect_node(kube, "demo", topology(), OPTIONS), OPTIONS)
-    context = FaultContext(kube, "demo", login_as("root", "unused"))
+    fault = DrainNode(inspect_node(ClusterHandle(kube, "demo"), topology(), OPTIONS), OPTIONS)
+    context = FaultContext(ClusterHandle(kube, "demo", login_as("root", "unused")))
     kube.delete("nodes", "node-1")
     fault.stop(context, target(fault))
     assert "node-1 was removed" in fault.verify_ended(context, target(fault))
@@ -302,7 +305,7 @@ def test_measuring_pod_needs_another_node_whose_taints_it_tolerates(kube, monkey
         "nodes", "node-2", {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}, subresource="status"
     )
     kube.patch("nodes", "node-2", {"spec": {"taints": [{"key": "databases", "effect": "NoSchedule"}]}})
-    assert inspect_node(kube, "demo", topology(), OPTIONS).open_nodes == []
+    assert inspect_node(ClusterHandle(kube, "demo"), topology(), OPTIONS).open_nodes == []
     for name, tolerations in (("plain", []), ("tolerant", [{"key": "databases", "operator": "Exists"}])):
         pod = pod_on("node-1", name, {})
         pod["spec"]["tolerations"] = tolerations
@@ -321,8 +324,8 @@ def test_interrupted_drain_stops_evicting_and_uncordons(kube: Kube, monkeypatch:
     ready = [{"type": "Ready", "status": "True"}]
     kube.patch("pods", "demo-0", {"status": {"phase": "Running", "conditions": ready}}, subresource="status")
     options = replace(OPTIONS, eviction_seconds=300)
-    fault = DrainNode(inspect_node(kube, "demo", topology(), options), options)
-    context, drill_target = FaultContext(kube, "demo", login_as("root", "unused")), target(fault)
+    fault = DrainNode(inspect_node(ClusterHandle(kube, "demo"), topology(), options), options)
+    context, drill_target = FaultContext(ClusterHandle(kube, "demo", login_as("root", "unused"))), target(fault)
     with ThreadPoolExecutor(1) as pool:
         injecting = pool.submit(fault.inject, context, drill_target)
         eventually(lambda: injecting.done() or any(record["attempts"] > 1 for record in fault.eviction_records()))
@@ -347,9 +350,9 @@ def test_no_eviction_while_a_member_is_missing_from_the_group(kube: Kube) -> Non
     cluster = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": {"name": "demo"}}
     kube.create("innodbclusters", {**cluster, "spec": {"secretName": "none", "instances": 3}})
     options = replace(OPTIONS, eviction_seconds=3)
-    fault = DrainNode(inspect_node(kube, "demo", topology(), options), options)
+    fault = DrainNode(inspect_node(ClusterHandle(kube, "demo"), topology(), options), options)
     with pytest.raises(StepError, match="demo-0: .*the group is degraded"):
-        fault.inject(FaultContext(kube, "demo", login_as("root", "unused")), target(fault))
+        fault.inject(FaultContext(ClusterHandle(kube, "demo", login_as("root", "unused"))), target(fault))
     assert not kube.get("pods", "demo-0")["metadata"].get("deletionTimestamp")
 
 

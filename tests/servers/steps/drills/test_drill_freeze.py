@@ -10,6 +10,7 @@ import pytest
 
 from steps.clients.kube.api import ExecResult, Object
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, ServerProcess
 from steps.drills.faults.fault import FaultContext
@@ -47,7 +48,7 @@ def pod() -> OnePod:
 
 @pytest.fixture
 def context(pod: OnePod) -> FaultContext:
-    return FaultContext(cast(Kube, pod), "demo", login_as("root", "secret"))
+    return FaultContext(ClusterHandle(cast(Kube, pod), "demo", login_as("root", "secret")))
 
 
 @pytest.fixture
@@ -114,7 +115,7 @@ def test_undo_fails_if_the_container_command_fails(context: FaultContext, proces
         def execute(self, *_: Any, **__: Any) -> ExecResult:
             return ExecResult(1, "", "no shell")
 
-    no_shell = FaultContext(cast(Kube, NoShell()), "demo", context.credentials)
+    no_shell = FaultContext(ClusterHandle(cast(Kube, NoShell()), "demo", context.cluster.credentials))
     with pytest.raises(StepError, match="no shell"):
         FREEZE.undo(no_shell, rollback_state(target(process)))
 
@@ -144,7 +145,7 @@ def test_freeze_works_in_a_shared_pid_namespace_except_on_pid_1(tmp_path: Path) 
     try:
         eventually(file.exists)
         first = Path(f"/proc/{pod.pid}/task/{pod.pid}/children").read_text().strip()
-        inside = FaultContext(cast(Kube, Namespace()), "demo", login_as("root", "secret"))
+        inside = FaultContext(ClusterHandle(cast(Kube, Namespace()), "demo", login_as("root", "secret")))
         pid, started = map(int, _run(inside, "demo-0", _IDENTIFY % f"'{file}'").split())
         server = target(ServerProcess(pid, started))
         assert pid > 1 and FREEZE.target_preconditions(server) == []

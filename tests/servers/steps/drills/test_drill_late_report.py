@@ -81,7 +81,7 @@ def test_report_step_verifies_writes_unless_already_verified(tmp_path: Path, mon
 
     monkeypatch.setattr(client, "connect", lambda namespace: namespace)
     monkeypatch.setattr(verification, "verify", verify)
-    monkeypatch.setattr("steps.drills.verify.warn_of_unsound_members", lambda kube, cluster: None)
+    monkeypatch.setattr("steps.drills.verify.warn_of_unsound_members", lambda cluster: None)
     inputs, outputs = tmp_path / "in", tmp_path / "out"
     inputs.mkdir()
     measurements.save(m, inputs / "measurement.json.gz")

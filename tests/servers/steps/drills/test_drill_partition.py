@@ -15,6 +15,7 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.connection import SERVER_PORT
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import Refused, StepError
 from steps.drills.faults import partition
 from steps.drills.faults.evidence import Evidence, FaultTarget
@@ -83,7 +84,7 @@ def pod(name: str) -> Object:
 
 
 def context(kube: Kube, run: str = "drill-1") -> FaultContext:
-    return FaultContext(kube, "demo", login_as("root", "secret"), run)
+    return FaultContext(ClusterHandle(kube, "demo", login_as("root", "secret")), run)
 
 
 def workflow(kube: Kube, name: str, phase: str) -> str:
@@ -174,7 +175,7 @@ def test_reap_deletes_only_the_policies_of_ended_drills(
     lock = cluster_lock.ClusterLock(
         "by-hand", FAULT.name, cluster_lock.now(), rollback_state(target), "2999-01-01T00:00:00+00:00"
     )
-    cluster_lock.acquire(kube, "demo", lock)
+    cluster_lock.acquire(ClusterHandle(kube, "demo"), lock)
     FAULT.inject(context(kube, "by-hand"), target)
     assert reap.function(namespace=NAMESPACE).reaped == 2
     left = {each["metadata"]["labels"][DRILL_LABEL] for each in kube.all("networkpolicies")}
@@ -199,7 +200,7 @@ def test_partition_is_refused_without_enforcement_label_or_permission(kube: Kube
         def get(self, resource: str, name: str) -> Object:
             return pod(name)
 
-    no_delete = FaultContext(NoDelete(None, NAMESPACE), "demo", login_as("root", "secret"), "drill-1")
+    no_delete = FaultContext(ClusterHandle(NoDelete(None, NAMESPACE), "demo", login_as("root", "secret")), "drill-1")
     (reason,) = FAULT.cluster_preconditions(no_delete, target)
     assert "cannot delete networkpolicies" in reason
 

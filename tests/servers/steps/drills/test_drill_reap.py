@@ -7,6 +7,7 @@ import pytest
 from steps.clients.kube import cordon
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import BadParameters, StepError
 from steps.orchestration.rollback import step as undo
 from steps.runbooks.reap.step import reap
@@ -25,7 +26,9 @@ def test_failed_undo_keeps_its_lock_and_other_clusters_are_reaped(kube: Kube) ->
     frozen = frozen_pod(kube, "a-0")
     for name, fault, before in (("a", "freeze", frozen), ("b", "of-a-later-version", {})):
         make_cluster(kube, name)
-        cluster_lock.acquire(kube, name, cluster_lock.ClusterLock(f"gone-{name}", fault, cluster_lock.now(), before))
+        cluster_lock.acquire(
+            ClusterHandle(kube, name), cluster_lock.ClusterLock(f"gone-{name}", fault, cluster_lock.now(), before)
+        )
     with pytest.raises(StepError, match="a-0"):
         reap.function(namespace="tiphys")
     assert cluster_lock.read(kube.cluster("a")) is not None, "the container was unreachable"
@@ -48,7 +51,9 @@ def test_drill_is_undone_without_the_cluster_secret(kube: Kube) -> None:
     make_book(kube)
     for run, fault in (("a", "freeze"), ("b", "partition")):
         make_cluster(kube, run)
-        cluster_lock.acquire(kube, run, cluster_lock.ClusterLock(f"gone-{run}", fault, cluster_lock.now()))
+        cluster_lock.acquire(
+            ClusterHandle(kube, run), cluster_lock.ClusterLock(f"gone-{run}", fault, cluster_lock.now())
+        )
     reap.function(namespace="tiphys")
     assert [cluster_lock.read(kube.cluster(name)) for name in ("a", "b")] == [None, None] and journal.entries(
         kube
@@ -63,7 +68,7 @@ def test_corrupt_lock_does_not_block_reaping(kube: Kube, corrupt: str) -> None:
     make_book(kube)
     for name in ("a", "b"):
         make_cluster(kube, name)
-    cluster_lock.acquire(kube, "b", cluster_lock.ClusterLock("gone-b", "crash", cluster_lock.now()))
+    cluster_lock.acquire(ClusterHandle(kube, "b"), cluster_lock.ClusterLock("gone-b", "crash", cluster_lock.now()))
     kube.annotate("innodbclusters", "a", {cluster_lock.ANNOTATION: corrupt})
     kube.patch("configmaps", journal.JOURNAL_CONFIGMAP, {"data": {"gone-c": corrupt}})
     kube.create("nodes", {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}})
@@ -85,7 +90,7 @@ def test_drill_of_a_deleted_cluster_is_undone_from_the_journal(kube: Kube) -> No
         manifest = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": {"name": run}, "spec": {}}
         kube.create("workflows", manifest)
         kube.patch("workflows", run, {"status": {"phase": workflow}})
-        cluster_lock.acquire(kube, run, cluster_lock.ClusterLock(run, "drain-node", cluster_lock.now()))
+        cluster_lock.acquire(ClusterHandle(kube, run), cluster_lock.ClusterLock(run, "drain-node", cluster_lock.now()))
         cordon.cordon(kube, node, cordon.Cordon(run, "tiphys", cluster_lock.now()))
         kube.delete("innodbclusters", run)
     assert reap.function(namespace="tiphys").reaped == 2, "the cordon and the journal entry"
@@ -99,7 +104,9 @@ def test_drill_of_a_deleted_cluster_is_undone_from_the_journal(kube: Kube) -> No
 def test_lock_requires_the_journal_and_corrupt_entries_are_removed(kube: Kube) -> None:
     make_cluster(kube, "demo")
     with pytest.raises(BadParameters, match="tiphys-drills.*manifests"):
-        cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock("drill-1", "crash", cluster_lock.now()))
+        cluster_lock.acquire(
+            ClusterHandle(kube, "demo"), cluster_lock.ClusterLock("drill-1", "crash", cluster_lock.now())
+        )
     assert cluster_lock.read(kube.cluster("demo")) is None
     make_book(kube)
     kube.patch(

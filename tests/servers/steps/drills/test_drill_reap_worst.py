@@ -10,6 +10,7 @@ import pytest
 from steps.clients.kube import cordon
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import Temporary
 from steps.core.polling import Clock, use_clock
 from steps.drills.faults.fault import Fault, FaultContext
@@ -29,7 +30,7 @@ class CallbackFault(Fault):
         self._meddle = meddle
 
     def undo(self, context: FaultContext, before: dict[str, Any]) -> list[str]:
-        self._meddle(context.cluster)
+        self._meddle(context.cluster.name)
         return ["something"]
 
 
@@ -100,8 +101,10 @@ def test_slow_reap_keeps_the_lock_of_the_next_drill(kube: Kube, monkeypatch: pyt
 
     def another(cluster: str) -> None:
         """Simulate another process that releases the cluster lock, and a new drill that then acquires it."""
-        cluster_lock.release(kube, "a", "drill-of-a")
-        cluster_lock.acquire(kube, "a", cluster_lock.ClusterLock("the-next", "crash", cluster_lock.now()))
+        cluster_lock.release(ClusterHandle(kube, "a"), "drill-of-a")
+        cluster_lock.acquire(
+            ClusterHandle(kube, "a"), cluster_lock.ClusterLock("the-next", "crash", cluster_lock.now())
+        )
 
     monkeypatch.setitem(FAULTS, FAULT, CallbackFault(another))
     run()
@@ -115,8 +118,8 @@ def test_drill_undone_while_reap_waits_is_not_undone_again(kube: Kube, monkeypat
     monkeypatch.setitem(FAULTS, FAULT, CallbackFault(undone.append))
 
     def wait(kube: Kube, workflows: object) -> None:
-        cluster_lock.release(kube, "a", "drill-of-a")
-        cluster_lock.acquire(kube, "a", cluster_lock.ClusterLock("the-next", FAULT, cluster_lock.now()))
+        cluster_lock.release(ClusterHandle(kube, "a"), "drill-of-a")
+        cluster_lock.acquire(ClusterHandle(kube, "a"), cluster_lock.ClusterLock("the-next", FAULT, cluster_lock.now()))
 
     monkeypatch.setattr("steps.runbooks.reap.step.wait_for_pods", wait)
     run()

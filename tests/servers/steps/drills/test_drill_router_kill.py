@@ -10,6 +10,7 @@ import pytest
 
 from steps.clients.kube.api import ExecResult, Object
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import StepError
 from steps.drills.faults.evidence import Evidence, FaultTarget
 from steps.drills.faults.fault import FaultContext
@@ -49,7 +50,7 @@ class FakeKube:
 
 
 def context(kube: FakeKube) -> FaultContext:
-    return FaultContext(cast(Kube, kube), "demo", login_as("root", "secret"))
+    return FaultContext(ClusterHandle(cast(Kube, kube), "demo", login_as("root", "secret")))
 
 
 def test_terminating_router_is_not_chosen_even_if_ready(monkeypatch) -> None:

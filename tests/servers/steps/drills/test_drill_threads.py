@@ -9,6 +9,7 @@ import pytest
 
 from steps.clients.kube.api import Object
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import Temporary
 from steps.drills import abort_limits, sampler
 from steps.drills.abort_limits import KillSwitch
@@ -63,7 +64,7 @@ def test_kill_switch_is_read_again_after_an_error(first: Exception) -> None:
 
 
 def test_pods_are_sampled_again_after_an_error() -> None:
-    pods = PodSampler(kube(ValueError("no JSON")), "demo", Clock(), serves=lambda address: True)
+    pods = PodSampler(ClusterHandle(kube(ValueError("no JSON")), "demo"), Clock(), serves=lambda address: True)
     pods.start()
     eventually(lambda: not pods.is_alive() or "demo-0" in pods.current)
     pods.stop()
@@ -102,7 +103,7 @@ def test_invalid_handshake_gives_no_view_and_is_retried(gibberish: tuple[str, in
 
 def test_sampler_that_failed_to_start_stops_without_error() -> None:
     """An error from `stop` would mask the startup error, whose exit code makes Argo retry the step."""
-    group: Any = GroupSampler(kube(Temporary("no answer")), "demo", ROOT, Clock())
+    group: Any = GroupSampler(ClusterHandle(kube(Temporary("no answer")), "demo", ROOT), Clock())
     with pytest.raises(Temporary):
         group.start()
     group.stop()
@@ -138,7 +139,7 @@ def test_restarted_router_is_ready_only_once_it_accepts_a_connection(
     closed = cast(Any, type("Connection", (), {"close": lambda self: None}))()
     monkeypatch.setattr(sampler, "connect", connect)
     router = OneRouter()
-    pods = GroupSampler(cast(Kube, router), "demo", ROOT, Clock()).pods
+    pods = GroupSampler(ClusterHandle(cast(Kube, router), "demo", ROOT), Clock()).pods
     pods.sample_all()
     assert pods.routers["demo-router-a"].ready and not attempts, "no connection is attempted before the fault"
     router.container = "r2"

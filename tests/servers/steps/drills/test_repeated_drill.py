@@ -8,6 +8,7 @@ from click.testing import CliRunner
 from steps.clients.kube import cordon
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.locks import cluster_lock, past_runs
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import BadParameters, StepError, VerdictAborted, VerdictInvalid
 from steps.core.outputs import UNCHANGED
@@ -37,11 +38,11 @@ def drill(kube, monkeypatch, tmp_path):
 
 def record(kube, run=RUN, fault="crash"):
     past = past_runs.PastRun(workflow=run, operation=fault, at=AT, state={"target": "demo-0"})
-    return past_runs.add(kube, "demo", past, needs_lock=True)
+    return past_runs.add(ClusterHandle(kube, "demo"), past, needs_lock=True)
 
 
 def inject(kube, run=RUN, fault="crash"):
-    cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock(run, fault, AT))
+    cluster_lock.acquire(ClusterHandle(kube, "demo"), cluster_lock.ClusterLock(run, fault, AT))
     assert record(kube, run, fault)
 
 

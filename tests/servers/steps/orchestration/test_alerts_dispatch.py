@@ -10,6 +10,7 @@ from sensors import tiphys_triggerable
 from steps.clients.kube.workflows import INSTANCE_LABEL, arguments_of
 from steps.cluster.locks.hold import hold_lock
 from steps.cluster.model import client
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.state.topology import Member, Topology
 from steps.core.errors import BadParameters, Temporary
@@ -249,7 +250,7 @@ def test_check_reports_each_new_primary_of_a_cluster_that_has_opted_in(kube):
 
 def test_check_ignores_a_change_that_was_planned_or_already_reported(kube):
     check(kube, "db-0")
-    with hold_lock(kube, "db", "deleted-run", "switch-primary"):
+    with hold_lock(ClusterHandle(kube, "db"), "deleted-run", "switch-primary"):
         pass
     assert check(kube, "db-1") == ""
     assert fail("db-1").run and check(kube, "db-2") == ""

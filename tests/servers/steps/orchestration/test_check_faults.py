@@ -30,6 +30,7 @@ from steps.cluster.health import servers
 from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, health
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import spec_with_size
 from steps.cluster.state.activity.read import read_group_action
 from steps.cluster.state.facts import read_facts
@@ -111,7 +112,9 @@ class World:
         self.budget()
 
     def inspect(self) -> judge.Inspection:
-        return inspect_cluster(self.kube, "demo", read_backups([self.kube.cluster("demo")]), timeout=20, last_runs=None)
+        return inspect_cluster(
+            ClusterHandle(self.kube, "demo"), read_backups([self.kube.cluster("demo")]), timeout=20, last_runs=None
+        )
 
 
 @pytest.fixture(scope="module")
@@ -274,9 +277,11 @@ def no_budget(world: World) -> Iterator[None]:
 
 @contextmanager
 def stale_lock(world: World) -> Iterator[None]:
-    cluster_lock.acquire(world.kube, "demo", cluster_lock.ClusterLock("drill-gone", "crash", cluster_lock.now()))
+    cluster_lock.acquire(
+        ClusterHandle(world.kube, "demo"), cluster_lock.ClusterLock("drill-gone", "crash", cluster_lock.now())
+    )
     yield
-    cluster_lock.release(world.kube, "demo", "drill-gone")
+    cluster_lock.release(ClusterHandle(world.kube, "demo"), "drill-gone")
 
 
 @contextmanager
@@ -522,9 +527,11 @@ def locked_by_run(world: World, operation: str, phase: str = "Running") -> Itera
     spec = {"workflowTemplateRef": {"name": "any"}}
     world.kube.create("workflows", object_of("Workflow", "own", "argoproj.io/v1alpha1", spec=spec))
     world.kube.patch("workflows", "own", {"status": {"phase": phase}})
-    cluster_lock.acquire(world.kube, "demo", cluster_lock.ClusterLock("own", operation, cluster_lock.now()))
+    cluster_lock.acquire(
+        ClusterHandle(world.kube, "demo"), cluster_lock.ClusterLock("own", operation, cluster_lock.now())
+    )
     yield
-    cluster_lock.release(world.kube, "demo", "own")
+    cluster_lock.release(ClusterHandle(world.kube, "demo"), "own")
     world.kube.delete("workflows", "own")
 
 

@@ -83,9 +83,9 @@ def test_hung_clusters_cost_only_their_own_results(team, tmp_path, monkeypatch):
     released = threading.Event()
     stored = []
 
-    def examine_or_hang(kube, name, *shared):
-        if name == "shop":
-            return examine(kube, name, *shared)
+    def examine_or_hang(cluster, *shared):
+        if cluster.name == "shop":
+            return examine(cluster, *shared)
         released.wait()
         raise TimedOut("The test has ended.")
 

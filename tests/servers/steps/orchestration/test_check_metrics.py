@@ -10,6 +10,7 @@ import pytest
 from steps.backups.status.max_age import read_backup_limit
 from steps.clients.kube.errors import error_for_status
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import FoundCritical, StepError
 from steps.core.runbook import declarations
@@ -83,7 +84,7 @@ def test_cluster_is_skipped_until_its_deployment_has_ended(team, fast_clock, mon
     team.create("workflows", {**run, "spec": {"workflowTemplateRef": {"name": "deploy-cluster"}}})
     with monkeypatch.context() as patch:
         patch.setenv("TIPHYS_WORKFLOW", "deploy")
-        create_or_update(team, "shop", ClusterRequest(1, 0), earlier=None)
+        create_or_update(ClusterHandle(team, "shop"), ClusterRequest(1, 0), earlier=None)
     assert check_all_clusters.function(team.namespace).findings == 0
     team.patch("workflows", "deploy", {"status": {"phase": "Failed"}})
     with pytest.raises(FoundCritical, match="shop"):

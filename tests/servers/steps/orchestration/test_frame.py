@@ -10,6 +10,7 @@ from click.testing import CliRunner
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model import options as shared
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy import approved_plan, protection
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.declare import MUTEXES, option_field, parameter, step
@@ -232,7 +233,7 @@ def test_retry_continues_an_incomplete_rollback_instead_of_the_change(kube, run)
 
 @pytest.mark.parametrize("arguments", [(), ("--dry-run=maybe",)])
 def test_refusal_tells_the_exit_handler_that_nothing_has_changed(kube, run, arguments):
-    cluster_lock.acquire(kube, "demo", ClusterLock("other", "set-config", cluster_lock.now()))
+    cluster_lock.acquire(ClusterHandle(kube, "demo"), ClusterLock("other", "set-config", cluster_lock.now()))
     result = run(*arguments)
     assert result.exit_code == (2 if arguments else 10)
     assert result.outputs[UNCHANGED] == "true"
@@ -284,7 +285,7 @@ class RollbackClock(FastClock):
         super().sleep(seconds)
         self.sleeps += 1
         if self.sleeps == 3:
-            cluster_lock.release(self.kube, "demo", "other")
+            cluster_lock.release(ClusterHandle(self.kube, "demo"), "other")
 
 
 @pytest.mark.parametrize(
@@ -301,7 +302,7 @@ class RollbackClock(FastClock):
 def test_queued_run_waits_for_the_rollback_of_the_run_before_it(kube, run, mutex, phase, state, arguments, waits):
     if phase:
         workflow(kube, "other", phase)
-    cluster_lock.acquire(kube, "demo", ClusterLock("other", "set-config", cluster_lock.now(), state))
+    cluster_lock.acquire(ClusterHandle(kube, "demo"), ClusterLock("other", "set-config", cluster_lock.now(), state))
     with use_clock(RollbackClock(kube)):
         result = run(*arguments, **{MUTEXES: mutex})
     assert ("rollback-awaited" in result.events) is waits
@@ -310,7 +311,7 @@ def test_queued_run_waits_for_the_rollback_of_the_run_before_it(kube, run, mutex
 
 def test_wait_for_a_rollback_is_limited(kube, run):
     workflow(kube, "other")
-    cluster_lock.acquire(kube, "demo", ClusterLock("other", "rolling-restart", cluster_lock.now()))
+    cluster_lock.acquire(ClusterHandle(kube, "demo"), ClusterLock("other", "rolling-restart", cluster_lock.now()))
     with use_clock(FastClock()):
         result = run(**{MUTEXES: BACKUP.run})
     assert result.exit_code == 10 and "locked by workflow 'other'" in result.stderr

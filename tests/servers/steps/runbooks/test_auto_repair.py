@@ -7,6 +7,7 @@ import pytest
 
 from steps.clients.kube.workflows import arguments_of, template_of
 from steps.cluster.locks import cluster_lock
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.auto_repair import MAX_STORAGE, RUNBOOKS
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.advice import Risk, manual, take_offered
@@ -140,7 +141,7 @@ def test_it_stands_back_only_during_other_changes(kube, repair, other, outcome):
 
 def test_it_stands_back_while_a_custom_runbook_holds_the_lock(kube, repair):
     kube.create("workflows", workflow("custom", "Running", template="custom"))
-    cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock("custom", "custom", cluster_lock.now()))
+    cluster_lock.acquire(ClusterHandle(kube, "demo"), cluster_lock.ClusterLock("custom", "custom", cluster_lock.now()))
     assert "the run custom is working" in repair([REPAIR]).summary
 
 

@@ -14,6 +14,7 @@ import pytest
 from steps.clients.mysql.connection import query
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.history import HISTORY_ANNOTATION, HistoryStore
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.event_handover import keeping_events
 from steps.cluster.operations.restarts.set_primary import move_primary
 from steps.cluster.operations.switching import candidates, pending, quiet, rules
@@ -50,7 +51,7 @@ EVENT = "CREATE EVENT tick ON SCHEDULE EVERY 1 HOUR STARTS NOW() + INTERVAL 1 HO
 @pytest.fixture
 def old(group, kube):
     """The primary at the start of each test, which is demo-2."""
-    pending.wait_for_group_action(kube, "demo")
+    pending.wait_for_group_action(ClusterHandle(kube, "demo"))
     run(group[2], "SELECT group_replication_switch_to_single_primary_mode(@@server_uuid)")
     run(group[2], "SELECT group_replication_set_as_primary(@@server_uuid)")
     return group[2]
@@ -133,7 +134,7 @@ def test_blocker_is_named_and_ended_and_the_group_stays_whole(kube, group, old, 
     assert not blocker.is_connected()
     sessions.hold(group[0], "UPDATE stock SET n = n + 2")
     eventually(lambda: query(bystander, "SELECT n FROM stock") == [(2,)])
-    assert read_topology(kube, "demo", credentials=ROOT).is_whole
+    assert read_topology(ClusterHandle(kube, "demo", ROOT)).is_whole
     assert HISTORY_ANNOTATION not in kube.cluster("demo").annotations
 
 
@@ -171,7 +172,7 @@ def test_no_session_is_ended_if_the_candidate_has_a_table_lock(kube, group, old,
     idle = aged(sessions, old, "BEGIN")
     sessions.hold(group[0], "FLUSH TABLES WITH READ LOCK")
     with pytest.raises(Refused, match="demo-0 .*locking all tables"):
-        move_primary(kube, "demo", "demo-0", ROOT, timeout=2, running_seconds=1)
+        move_primary(ClusterHandle(kube, "demo", ROOT), "demo-0", timeout=2, running_seconds=1)
     assert idle.is_connected()
 
 
@@ -181,7 +182,7 @@ def test_sessions_of_the_clusters_own_software_are_never_ended(kube, old, sessio
     other = sessions.hold(old, "BEGIN")
     own = aged(sessions, old, "BEGIN", **login)
     with pytest.raises(Refused, match="is never ended"):
-        move_primary(kube, "demo", "demo-0", ROOT, timeout=5, running_seconds=1)
+        move_primary(ClusterHandle(kube, "demo", ROOT), "demo-0", timeout=5, running_seconds=1)
     assert own.is_connected() and other.is_connected()
 
 
@@ -209,7 +210,7 @@ def test_costly_work_is_refused_and_the_advice_accepts_it(kube, old, sessions, m
 def test_ddl_that_starts_after_the_plan_is_awaited(kube, group, old, sessions):
     aged(sessions, old, "BEGIN", "SELECT * FROM stock")
     _, alter = sessions.start(old, "ALTER TABLE stock ADD INDEX (n)")
-    move_primary(kube, "demo", "demo-0", ROOT, running_seconds=1)
+    move_primary(ClusterHandle(kube, "demo", ROOT), "demo-0", running_seconds=1)
     assert alter.exception(30) is None
     assert len(run(group[0], "SHOW INDEX FROM busy.stock")) == 2
 
@@ -255,7 +256,7 @@ def test_max_pause_ends_and_names_work_that_begins_with_the_switch(kube, group, 
     summary = one_line(switch("demo-0", transaction_seconds=3600, max_pause_seconds=2).summary)
     assert named in summary and "0 rows" not in summary
     assert not late.is_connected() and run(group[0], "SELECT n FROM busy.stock") != [(9,)]
-    assert read_topology(kube, "demo", credentials=ROOT).is_whole
+    assert read_topology(ClusterHandle(kube, "demo", ROOT)).is_whole
 
 
 @pytest.mark.variation
@@ -305,7 +306,7 @@ def test_scaling_ends_no_session_and_leaves_no_switch_pending(kube, old, session
     assert name in one_line(scale_cluster.call(**TARGET, servers=2, dry_run=True).plan)
     with pytest.raises(Refused, match=f"{name}.*set transaction-seconds"):
         scale_cluster.call(**TARGET, servers=2, timeout_seconds=2)
-    assert not pending.pending_action(kube, "demo")
+    assert not pending.pending_action(ClusterHandle(kube, "demo"))
     query(idle, "COMMIT")
     assert primary(kube) == "demo-2" and kube.cluster("demo").server_count == 3
 
@@ -336,10 +337,10 @@ def test_mode_switch_does_not_start_while_an_applier_waits_in_ddl(kube, group, o
 @pytest.mark.variation
 def test_drain_does_not_start_before_every_router_has_followed(kube, old, monkeypatch):
     monkeypatch.setattr(drain, "_ROUTER_SECONDS", 0)
-    topology = read_topology(kube, "demo", credentials=ROOT)
+    topology = read_topology(ClusterHandle(kube, "demo", ROOT))
     node = SimpleNamespace(node="node-2", servers=["demo-2"], member=topology.primary, is_primary=True, router="")
     fault = drain.DrainNode(node, DrainOptions("drain-1", switchover_first=True))
-    context = FaultContext(kube, "demo", ROOT)
+    context = FaultContext(ClusterHandle(kube, "demo", ROOT))
     make_pod(kube, "demo-router-b", f"{NET}.99", "mysqlrouter", "router", "node-0")
     try:
         with pytest.raises(TimedOut, match="demo-router-b"):
@@ -352,9 +353,9 @@ def test_drain_does_not_start_before_every_router_has_followed(kube, old, monkey
 @pytest.mark.variation
 def test_events_resume_after_each_switch_and_before_the_end_of_the_run(kube, group, old, sessions):
     sessions.hold(old, EVENT)
-    with keeping_events(kube, "demo"):
+    with keeping_events(ClusterHandle(kube, "demo")):
         for number in (0, 1):
-            move_primary(kube, "demo", f"demo-{number}", ROOT)
+            move_primary(ClusterHandle(kube, "demo", ROOT), f"demo-{number}")
             eventually(lambda member=group[number]: event_status(member) == "ENABLED")
 
 
@@ -381,7 +382,7 @@ def test_lock_outlasts_a_killed_step_until_mysql_has_switched(
 ):
     idle = aged(sessions, old, EVENT, "BEGIN")
     with step_that_blocks_clients(tmp_path):
-        eventually(lambda: (HistoryStore(kube, "demo", "switch-1").read().write_downtime or 0) > 5)
+        eventually(lambda: (HistoryStore(ClusterHandle(kube, "demo"), "switch-1").read().write_downtime or 0) > 5)
 
     def go_on():
         return switch("demo-0") if successor == "retry" else roll_back_run.call(**TARGET, keep_ledger=False)

@@ -16,6 +16,7 @@ from steps.backups.sealed_report import open_files
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model import client
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import DIFFERENT_ROWS, read_topology
 from steps.core.advice import Risk, take_offered
 from steps.core.errors import BadParameters, FoundCritical, FoundWarning
@@ -206,7 +207,7 @@ def sums_in_new_views(kube):
 
     def attempt():
         try:
-            with views.open_views(read_topology(kube, "demo").members, ROOT) as opened:
+            with views.open_views(read_topology(ClusterHandle(kube, "demo")).members, ROOT) as opened:
                 sums = opened.each(lambda connection: query(connection, "SELECT SUM(v) FROM busy.counters")[0][0])
                 return set(sums.values())
         except views.Temporary:
@@ -246,7 +247,7 @@ def test_view_is_rejected_while_transactions_of_two_sources_commit(group, kube, 
         own, *owners = (stack.enter_context(closing(group[0].connect())) for _ in range(3))
         for owner, letter in zip(owners, "ab", strict=True):
             query(owner, f"SET gtid_next = '{UUID(letter * 32)}:5'")
-        assert views.Reader(read_topology(kube, "demo").primary, own, 0).begin() is None
+        assert views.Reader(read_topology(ClusterHandle(kube, "demo")).primary, own, 0).begin() is None
 
 
 def test_view_of_a_later_set_is_rejected(group, compared, kube, monkeypatch):
@@ -260,7 +261,7 @@ def test_view_of_a_later_set_is_rejected(group, compared, kube, monkeypatch):
         return gtids
 
     monkeypatch.setattr(views, "_begin_on_primary", begin_and_overtake)
-    with views.open_views(read_topology(kube, "demo").members, ROOT) as opened:
+    with views.open_views(read_topology(ClusterHandle(kube, "demo")).members, ROOT) as opened:
         counts = opened.each(lambda connection: query(connection, "SELECT COUNT(*) FROM c.t")[0][0])
     assert set(counts.values()) == {899}
 
@@ -270,7 +271,7 @@ def holding_next(group, kube):
     """Hold the applier of demo-1 before the group's next transaction."""
     earlier = executed(group[0])
     commit(group, "DELETE FROM c.t WHERE id = 1")
-    with applier_hold(read_topology(kube, "demo").members[1], ROOT) as hold:
+    with applier_hold(read_topology(ClusterHandle(kube, "demo")).members[1], ROOT) as hold:
         hold.stop_before(next_gtid(earlier, executed(group[0])))
         yield hold
 

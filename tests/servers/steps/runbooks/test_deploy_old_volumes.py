@@ -12,6 +12,7 @@ import pytest
 from steps.clients.kube.api import ExecResult
 from steps.clients.mysql.connection import query
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.creation.old_server import OldServer
 from steps.cluster.operations.creation.old_volumes import OldVolumes, newest, refusal
@@ -121,12 +122,15 @@ def test_servers_of_a_cluster_that_was_just_deleted_are_left_alone() -> None:
     ending = snapshot()
     ending.servers[1]["metadata"]["deletionTimestamp"] = "2027-01-04T10:00:00Z"
     unusable = cast(Kube, object())
-    assert OldVolumes(unusable, "demo", ROOT, PODS).adopt(ending) == "waiting for the earlier pod of demo-1 to end"
+    assert (
+        OldVolumes(ClusterHandle(unusable, "demo"), ROOT, PODS).adopt(ending)
+        == "waiting for the earlier pod of demo-1 to end"
+    )
 
 
 def test_operator_gets_access_after_all_servers_have_caught_up(servers: list[Server]) -> None:
     kube = FakeKube(servers)
-    old = OldVolumes(cast(Kube, kube), "demo", ROOT, PODS)
+    old = OldVolumes(ClusterHandle(cast(Kube, kube), "demo"), ROOT, PODS)
     assert old.adopt(snapshot()) == "copying transactions from demo-1 to demo-0"
     assert old.adopted == [] and run_sql(servers[0], "SELECT id FROM kept.t") == [(1,), (2,)]
     assert old.adopt(snapshot()).startswith("waiting for the operator's next attempt")
@@ -151,7 +155,7 @@ def test_operator_gets_access_after_all_servers_have_caught_up(servers: list[Ser
 
 def test_root_password_is_reset_and_never_appears_in_errors(servers: list[Server]) -> None:
     kube = FakeKube(servers)
-    old = OldVolumes(cast(Kube, kube), "demo", login_as("nobody", "secret"), PODS)
+    old = OldVolumes(ClusterHandle(cast(Kube, kube), "demo"), login_as("nobody", "secret"), PODS)
     for server in servers:
         run_sql(server, "SET sql_log_bin=0", "ALTER USER mysqladmin@'%' IDENTIFIED BY 'once more an older one'")
     with pytest.raises(Temporary, match="ALTER USER failed for 'nobody'") as caught:
@@ -168,7 +172,7 @@ def test_root_password_is_reset_and_never_appears_in_errors(servers: list[Server
 
 
 def test_diverged_servers_are_refused(servers: list[Server]) -> None:
-    old = OldVolumes(cast(Kube, FakeKube(servers)), "demo", ROOT, PODS)
+    old = OldVolumes(ClusterHandle(cast(Kube, FakeKube(servers)), "demo"), ROOT, PODS)
     for number, server in enumerate(servers, start=10):
         run_sql(server, "SET sql_log_bin=0", "ALTER USER mysqladmin@'%' IDENTIFIED BY 'once more an older one'")
         run_sql(server, f"INSERT INTO kept.t VALUES ({number})")
@@ -204,7 +208,7 @@ def test_group_is_stopped_only_if_the_operator_has_not_created_it(tmp_path) -> N
         seen.topology = Topology("demo", expected=2, members=members, primary=members[0])
         for status, keeps_running in (({"createTime": "2026-01-01T00:00:00Z"}, True), ({}, False)):
             seen.cluster = Cluster(status=status)
-            OldVolumes(kube, "demo", ROOT, PODS).adopt(seen)
+            OldVolumes(ClusterHandle(kube, "demo"), ROOT, PODS).adopt(seen)
             assert [OldServer(kube, pod, "").state()[1] for pod in PODS] == [keeps_running] * 2
 
 
@@ -232,8 +236,10 @@ def test_scale_cluster_adopts_a_server_added_on_an_old_volume(monkeypatch: pytes
     group = Topology("demo", expected=1)
     alone = SimpleNamespace(topology=group, servers=[], cluster=Cluster(found, spec={"instances": 2}))
     waited = []
-    monkeypatch.setattr(scale, "wait_until", lambda *given, **_: waited.append(given[3](alone)) or alone)
+    monkeypatch.setattr(scale, "wait_until", lambda *given, **_: waited.append(given[1](alone)) or alone)
     monkeypatch.setattr(scale, "configure_server", lambda *_: None)
     monkeypatch.setattr(OldVolumes, "adopt", lambda old, _: f"the operator in {', '.join(old.pods)}")
-    scale.apply_action(cast(Kube, kube), "demo", ROOT, Action("add-server", 2, "demo-1"), 60, stall_seconds=0)
+    scale.apply_action(
+        ClusterHandle(cast(Kube, kube), "demo", ROOT), Action("add-server", 2, "demo-1"), 60, stall_seconds=0
+    )
     assert waited[0].startswith("the operator in demo-1; ")

@@ -3,6 +3,7 @@
 import pytest
 
 from steps.backups.restoring import stored_request
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import ClusterRequest
 from steps.cluster.model.spec.source import SourceSpec
 from steps.core.errors import Refused
@@ -23,7 +24,7 @@ def with_bucket(monkeypatch):
 
 
 def deploy(kube, **parameters):
-    create_or_update(kube, "shop", ClusterRequest(3, 2, **parameters))
+    create_or_update(ClusterHandle(kube, "shop"), ClusterRequest(3, 2, **parameters))
     return {key.removeprefix("tiphys.dev/"): value for key, value in kube.cluster("shop").labels.items()}
 
 
@@ -85,7 +86,7 @@ def test_event_allows_drills_only_on_a_cluster_that_it_creates(kube, monkeypatch
     start_run(kube, monkeypatch, trigger)
     request = ClusterRequest(3, 2, drills="allowed")
     with pytest.raises(Refused, match="only on a new cluster"):
-        create_or_update(kube, "shop", request, Earlier(request=request))
+        create_or_update(ClusterHandle(kube, "shop"), request, Earlier(request=request))
     assert deploy(kube, drills="allowed") == deploy(kube, drills="allowed") == TEST | {"drills": "allowed"}
     deploy(kube, drills="forbidden")
     with pytest.raises(Refused, match="only on a new cluster"):
@@ -99,5 +100,5 @@ def test_event_allows_drills_only_on_a_cluster_that_it_creates(kube, monkeypatch
 def test_cluster_on_old_volumes_keeps_its_server_ids(kube, recorded, expected):
     request = ClusterRequest(3, 2)
     source = SourceSpec.parse({"name": "shop", "spec": {"tlsUseSelfSigned": True}, **recorded}, "shop-backup")
-    create_or_update(kube, "shop", request, Earlier(request=request, source=source))
+    create_or_update(ClusterHandle(kube, "shop"), request, Earlier(request=request, source=source))
     assert kube.cluster("shop").spec["baseServerId"] == expected

@@ -10,6 +10,7 @@ from steps.backups.dump_format.metadata import read_plan
 from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dump_format.source import S3Source
 from steps.clients.mysql.connection import session
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.event_handover import enable_events
 from steps.cluster.state.events import read_group_events, recorded_events
 from steps.cluster.state.topology import majority_topology, read_topology
@@ -63,7 +64,7 @@ def assert_ticks(server):
 
 
 def event_findings(kube):
-    return [each for each in diagnose_cluster(kube, "demo").causes if each.check == "events"]
+    return [each for each in diagnose_cluster(ClusterHandle(kube, "demo")).causes if each.check == "events"]
 
 
 def test_switch_enables_exactly_the_enabled_events_with_their_attributes(group, kube):
@@ -81,7 +82,7 @@ def test_other_failover_is_found_backed_up_as_intended_and_repaired(group, kube,
     fail_over(group[1])
     switch("demo-2")
     assert sql(group[2], STATUS) == STOPPED, "a switch enables only what ran before it"
-    topology = read_topology(kube, "demo", credentials=ROOT)
+    topology = read_topology(ClusterHandle(kube, "demo", ROOT))
     manifest = back_up(BackupJob(topology, ROOT, bucket, "tiphys", Selection(), parallel=1))[0]
     (schema,) = (each for each in read_plan(S3Source(bucket, backup_prefix(manifest.name))).schemas if each.name == "s")
     assert "PRESERVE ENABLE COMMENT" in schema.ddl and "PRESERVE DISABLE DO DELETE" in schema.ddl
@@ -102,7 +103,7 @@ def test_other_failover_is_found_backed_up_as_intended_and_repaired(group, kube,
 
 def test_restarted_primary_does_not_count_as_running_its_events(kube):
     """For about five seconds after a crash, the others still report the primary as ONLINE, even if it has restarted."""
-    topology = read_topology(kube, "demo", credentials=ROOT)
+    topology = read_topology(ClusterHandle(kube, "demo", ROOT))
     assert list(map(str, read_group_events(topology, ROOT).running)) == ["s.tické"]
     outside_group = replace(topology.views["demo-0"], members=(), writable=False)
     restarted = majority_topology("demo", 3, {**topology.views, "demo-0": outside_group}, {})
@@ -160,7 +161,7 @@ def test_event_in_a_read_only_schema_is_a_warning_with_a_cure(group, kube, capsy
         switch("demo-1")
         assert "their schema is READ ONLY: s.tick" in capsys.readouterr().err and event_findings(kube)
         with pytest.raises(StepError, match=r"could not be enabled on demo-1: s\.tické.*read only"):
-            enable_events(kube, "demo", only_recorded=False)
+            enable_events(ClusterHandle(kube, "demo"), only_recorded=False)
     finally:
         sql(group[1], "ALTER SCHEMA s READ ONLY = 0")
     repair_cluster.call(

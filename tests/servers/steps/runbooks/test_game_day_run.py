@@ -13,6 +13,7 @@ from steps.clients.kube.errors import NotFound
 from steps.clients.kube.workflows import INSTANCE_LABEL, is_over
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import Refused, Temporary
 from steps.orchestration import child_runs
 from steps.runbooks.game_day import drill_runs, history, plan, state, step
@@ -110,7 +111,7 @@ def argo(kube: Kube, own_moto_bucket: Bucket) -> Iterator[Callable[..., Argo]]:
         item.join()
 
 
-def steady(kube: Kube, cluster: str) -> ClusterStatus:
+def steady(cluster: ClusterHandle) -> ClusterStatus:
     return ClusterStatus("3/3 ONLINE", [])
 
 
@@ -191,7 +192,7 @@ def test_refusal_of_a_drill_is_recorded(kube: Kube, own_moto_bucket: Bucket, arg
 def test_no_drill_starts_on_an_unsteady_cluster(kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo]) -> None:
     controller = argo()
 
-    def check(kube: Kube, cluster: str) -> ClusterStatus:
+    def check(cluster: ClusterHandle) -> ClusterStatus:
         return (
             ClusterStatus("2/3 ONLINE", ["the group is not fully ONLINE"])
             if controller.seen

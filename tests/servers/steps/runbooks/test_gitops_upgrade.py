@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import StepError
 from steps.runbooks.upgrade_cluster.rollback import set_version
 from steps.runbooks.upgrade_cluster.step import UpgradeCluster
@@ -21,7 +22,7 @@ def test_revert_after_the_first_server_stops_the_upgrade(platform: Platform, mon
     def record_and_revert(run: UpgradeCluster, progress: Any) -> None:
         record(run, progress)
         if progress.kind == "restarted":
-            set_version(kube, "demo", PREVIOUS, None)
+            set_version(ClusterHandle(kube, "demo"), PREVIOUS, None)
 
     with (
         monkeypatch.context() as patch,

@@ -13,6 +13,7 @@ from steps.backups.restoring.unfinished import read_unfinished
 from steps.backups.swap import replace as swap
 from steps.backups.swap.rename import Swap
 from steps.clients.mysql.connection import query, session
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused, StepError, Temporary
 from steps.runbooks.restore.abandon import abandon_restores
@@ -202,7 +203,9 @@ def test_unfinished_import_names_its_command_and_can_be_abandoned(group, bucket,
     assert unfinished.record.scope.schemas == {"shop #é"} and not unfinished.partial_data
     accounts = "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%import'"
     assert sql(accounts)
-    abandon_restores(SimpleNamespace(cluster=lambda _name: resource), "demo", target, "latest", dry_run=False)
+    abandon_restores(
+        ClusterHandle(SimpleNamespace(cluster=lambda _name: resource), "demo"), target, "latest", dry_run=False
+    )
     assert not sql(accounts)
 
 

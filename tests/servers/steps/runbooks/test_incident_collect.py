@@ -14,6 +14,7 @@ import yaml
 from click.testing import CliRunner
 
 from steps.cluster.model.client import Kube, connect
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
 from steps.orchestration.incident_analysis import collect
 from steps.orchestration.incident_analysis.collect import Collector
@@ -109,12 +110,15 @@ def test_deleted_cluster_is_reported_while_its_events_exist(kube: Kube, outputs:
 def test_example_grant_is_enough_for_the_operators_log(api: ApiServer) -> None:
     grant = list(yaml.safe_load_all(GRANT.read_text()))
     with acting_as(api, "tiphys-incidents", grant, "mysql-operator"), closing(connect("tiphys")) as kube:
-        assert Collector(kube, "demo", "mysql-operator").collect(SINCE).operator_log == "diag instance demo-0\n"
+        assert (
+            Collector(ClusterHandle(kube, "demo"), "mysql-operator").collect(SINCE).operator_log
+            == "diag instance demo-0\n"
+        )
 
 
 def test_long_log_of_a_crash_loop_keeps_the_newest_lines(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(collect, "LOG_BYTES", 1000)
-    collector = Collector(kube, "demo", "mysql-operator")
+    collector = Collector(ClusterHandle(kube, "demo"), "mysql-operator")
     evidence = collector.collect(SINCE)
     (text,) = evidence.logs.values()
     assert text.endswith(f"last words {PASSWORD}\n") and len(text) < 1000 and PASSWORD in collector.secrets
@@ -127,7 +131,7 @@ def test_hung_sources_do_not_cost_the_others(kube: Kube, monkeypatch: pytest.Mon
     # Like a frozen server, this socket accepts connections and never answers.
     with socket.create_server((ADDRESS, 3306)):
         try:
-            evidence = Collector(kube, "demo", "mysql-operator", seconds=3).collect(SINCE)
+            evidence = Collector(ClusterHandle(kube, "demo"), "mysql-operator", seconds=3).collect(SINCE)
         finally:
             release.set()
     gaps = {gap.source: gap.reason for gap in evidence.gaps}

@@ -13,6 +13,7 @@ from steps.clients.mysql.connection import query
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.model.client import CLUSTER_LABEL, Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.unconfigured import REBUILT, unconfigured_annotation, unconfigured_servers
 from steps.cluster.operations.creation import cloned_servers
 from steps.cluster.state import clone_status, divergence, member_progress
@@ -54,8 +55,8 @@ def fresh(kube, group, shop, monkeypatch):
     monkeypatch.setattr(read_facts, "ERRANT_SECONDS", 0.0)  # No client writes during these tests.
     # Nothing would restart these servers after a clone. The scenarios test it.
     monkeypatch.setattr(Clone, "advance", lambda clone, _: setattr(clone, "is_complete", True))
-    cluster_lock.release(kube, "demo", "rebuild-1")
-    cluster_lock.release(kube, "demo", "failed-1")
+    cluster_lock.release(ClusterHandle(kube, "demo"), "rebuild-1")
+    cluster_lock.release(ClusterHandle(kube, "demo"), "failed-1")
     kube.label("innodbclusters", "demo", {"tiphys.dev/environment": None})
     kube.annotate("innodbclusters", "demo", {unconfigured_annotation(POD): None})
     replace_volume(kube)
@@ -186,7 +187,7 @@ def test_step_that_was_killed_before_a_deletion_resumes(kube, monkeypatch, resou
 def test_retry_after_the_lock_was_released_verifies_and_keeps_the_new_volume(kube, group):
     plan = preflight()
     replace_volume(kube)
-    volume.delete(kube, "demo", POD, plan.claim_uid)
+    volume.delete(ClusterHandle(kube, "demo"), POD, plan.claim_uid)
     sql(group[0], "SET GLOBAL partial_revokes = ON")
     try:
         outputs = rebuild(plan, seconds=120)
@@ -217,7 +218,7 @@ def test_pod_that_the_operator_left_offline_is_deleted_only_after_a_clone(kube, 
 
 @pytest.mark.parametrize("record", [REBUILT, None])
 def test_second_run_keeps_the_volume_only_during_the_clone_of_a_rebuild(kube, monkeypatch, record):
-    monkeypatch.setattr(survey, "operator_login", lambda _kube, _cluster, root: root)
+    monkeypatch.setattr(survey, "operator_login", lambda _cluster, root: root)
     kube.annotate("innodbclusters", "demo", {unconfigured_annotation(POD): record})
     uid = kube.get(CLAIMS, CLAIM)["metadata"]["uid"]
     assert preflight().claim_uid == uid
@@ -247,7 +248,11 @@ def test_cleanup_between_the_deletions_keeps_the_pod_and_a_new_run_finishes(kube
     reap.function(namespace="tiphys") if cleanup == "reap" else roll_back_run.function(**TARGET, keep_ledger=True)
     assert deleted(kube) == [CLAIM] and not is_locked(kube) and "rebuild-unfinished" in capsys.readouterr().err
     if cleanup == "reap":
-        (finding,) = (f for f in examine(kube, "demo", "no bucket", timeout=20).findings if f.check == "deleted claim")
+        (finding,) = (
+            f
+            for f in examine(ClusterHandle(kube, "demo"), "no bucket", timeout=20).findings
+            if f.check == "deleted claim"
+        )
         assert f"-p cluster=demo -p member={POD} --wait" in finding.run
     with pytest.raises(TimedOut):
         rebuild(preflight())
@@ -396,7 +401,7 @@ def test_ready_pod_and_online_member_are_not_enough_without_correct_metadata(kub
 
 def lock_for_rollback(kube, pods, others_done):
     lock = waiting(cluster_lock.ClusterLock("failed-1", "set-config", "then", {"a": 1}), pods, others_done=others_done)
-    cluster_lock.acquire(kube, "demo", lock)
+    cluster_lock.acquire(ClusterHandle(kube, "demo"), lock)
     return lock
 
 
@@ -453,7 +458,7 @@ def scale_down(delete_claims=True, seconds=60, dry_run=False):
 def applied(monkeypatch):
     """The actions that scale-cluster applies. They are recorded and not carried out."""
     actions = []
-    monkeypatch.setattr(scale_step, "apply_action", lambda *args: actions.append(f"{args[3].kind} {args[3].pod}"))
+    monkeypatch.setattr(scale_step, "apply_action", lambda *args: actions.append(f"{args[1].kind} {args[1].pod}"))
     return actions
 
 

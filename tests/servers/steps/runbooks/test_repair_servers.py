@@ -13,6 +13,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.locks.hold import acquire_lock
 from steps.cluster.locks.record import ClusterLock
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.operator.names import METADATA
 from steps.cluster.model.resource import Cluster
@@ -97,7 +98,7 @@ def test_member_that_the_metadata_lacks_is_registered(kube, running, monkeypatch
 @pytest.mark.variation
 def test_active_run_keeps_its_lock_while_the_group_runs_and_a_stale_lock_is_restored(kube, running):
     lock = ClusterLock("restart-1", "rolling-restart", cluster_lock.now())
-    acquire_lock(kube, "demo", lock)
+    acquire_lock(ClusterHandle(kube, "demo"), lock)
     holding = {"mutex": {"holding": [{"mutex": "tiphys/Mutex/change-demo", "holder": "tiphys/restart-1"}]}}
     status = {"phase": "Running", "synchronization": holding}
     kube.create("workflows", object_of("Workflow", "restart-1", "argoproj.io/v1alpha1", spec={}, status=status))
@@ -113,14 +114,16 @@ def test_active_run_keeps_its_lock_while_the_group_runs_and_a_stale_lock_is_rest
 
 @pytest.mark.variation
 def test_multi_primary_annotation_does_not_become_a_lock(kube, running):
-    multi_primary.write(kube, "demo", multi_primary.MultiPrimaryMode("topology-1", cluster_lock.now(), "demo-0"))
+    multi_primary.write(
+        ClusterHandle(kube, "demo"), multi_primary.MultiPrimaryMode("topology-1", cluster_lock.now(), "demo-0")
+    )
     repair()
     assert cluster_lock.read_annotation(kube.cluster("demo")) is None
 
 
 def test_exit_handler_resets_the_bootstrap_flag_of_a_killed_step(kube, running):
     state = {"actions": ["bootstrap"], "source": "demo-0"}
-    acquire_lock(kube, "demo", ClusterLock("run-1", "repair-cluster", cluster_lock.now(), state))
+    acquire_lock(ClusterHandle(kube, "demo"), ClusterLock("run-1", "repair-cluster", cluster_lock.now(), state))
     sql(running[0], f"SET PERSIST {BOOTSTRAP} = ON")
     roll_back_run.function("tiphys", "demo", "run-1", True)
     persisted = f"SELECT COUNT(*) FROM performance_schema.persisted_variables WHERE variable_name = '{BOOTSTRAP}'"
@@ -151,7 +154,10 @@ def test_archived_transactions_are_read(group, own_moto_bucket, monkeypatch):
 @pytest.mark.variation
 def test_server_that_a_repair_could_not_rejoin_is_offered_a_rebuild(kube, tmp_path):
     def advised():
-        return [(each.runbook, each.parameters.get("member")) for each in diagnose_cluster(kube, "demo").advice]
+        return [
+            (each.runbook, each.parameters.get("member"))
+            for each in diagnose_cluster(ClusterHandle(kube, "demo")).advice
+        ]
 
     variable = "group_replication_gtid_assignment_block_size"
     block_size = f"SET GLOBAL {variable} = {{}}"
@@ -191,7 +197,7 @@ def test_relay_log_is_applied_and_a_leftover_mode_is_corrected(kube, tmp_path):
 
         assert "20 of them not applied yet" in preflight(accept="unreachable", fenced="0").plan
         assert repair(accept="unreachable", fenced="0").new_primary == "demo-1"
-        assert read_topology(kube, "demo").online == 2
+        assert read_topology(ClusterHandle(kube, "demo")).online == 2
         eventually(lambda: sql(other, "SELECT COUNT(*) FROM shop.t") == [(20,)])
 
 

@@ -13,6 +13,7 @@ from steps.clients.kube.errors import error_for_status
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.waiting_rollback import waiting
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import size_in_spec, size_request, spec_with_size
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.operations.repair.pods import FINALIZERS
@@ -132,8 +133,9 @@ def test_resize_changes_only_the_sizes_and_needs_only_its_role(kube, monkeypatch
     kube.patch("statefulsets", servers.name, {"spec": {"replicas": 2}})
     eventually(lambda: len(servers.pods()) == 2)
     old, pods, requests = servers.stateful_set(), servers.pods(), []
-    assert "20G (20,000,000,000 bytes, 18.63 GiB)" in " ".join(servers.resize("20G", dry_run=True).summary.split())
-    assert advice.take_risk() is advice.Risk.DOWNTIME
+    planned = servers.resize("20G", dry_run=True)
+    assert "20G (20,000,000,000 bytes, 18.63 GiB)" in " ".join(planned.summary.split())
+    assert planned.risk is advice.Risk.DOWNTIME
     assert servers.sizes() == ("5Gi", "5Gi") and servers.capacities() == ["5Gi"] * 3
     with monkeypatch.context() as patch:
         intercept(patch, lambda method, path, _: requests.append((method, path)))
@@ -146,7 +148,7 @@ def test_resize_changes_only_the_sizes_and_needs_only_its_role(kube, monkeypatch
     assert servers.pods() == pods and servers.sizes() == ("20Gi", "20Gi") and servers.lock() is None
     servers.resize()
     assert servers.stateful_set()["metadata"]["uid"] == new["metadata"]["uid"]
-    assert advice.take_risk() is advice.Risk.NONE
+    assert servers.resize(dry_run=True).risk is advice.Risk.NONE
 
 
 @pytest.mark.variation
@@ -335,11 +337,11 @@ async def test_local_operator_ignores_edits_and_creates_no_missing_stateful_set(
 def test_cure_suspends_a_rollback_but_not_an_active_run(kube):
     servers = Servers(kube)
     active = cluster_lock.ClusterLock("other", "set-config", cluster_lock.now(), expires=cluster_lock.now(3600))
-    cluster_lock.acquire(kube, servers.name, active)
+    cluster_lock.acquire(ClusterHandle(kube, servers.name), active)
     with pytest.raises(Refused, match="is locked"):
         servers.resize()
     for size, lock in (("6Gi", waiting(active, ["db-2"], others_done=True)), ("7Gi", replace(active, expires=""))):
-        cluster_lock.acquire(kube, servers.name, lock)
+        cluster_lock.acquire(ClusterHandle(kube, servers.name), lock)
         servers.resize(size)
         assert servers.capacities() == [size] * 3 and servers.lock() == lock
 
@@ -373,7 +375,7 @@ def test_cure_or_rollback_releases_only_deleted_and_stopped_pods(kube):
         kube.patch("pods", f"{servers.name}-{ordinal}", {"metadata": {"finalizers": [*FINALIZERS, "example.com/x"]}})
         if ordinal < 2:
             kube.delete("pods", f"{servers.name}-{ordinal}")
-    wait_for_members(kube, servers.name, login_as("root", ""), 0)
+    wait_for_members(ClusterHandle(kube, servers.name, login_as("root", "")), 0)
     assert [len(pod["metadata"]["finalizers"]) for pod in kube.servers(servers.name)] == [1, 3, 3]
 
 

@@ -11,6 +11,7 @@ from steps.backups.restoring.load import RestoreOutputs
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.application_logins import check_logins
 from steps.cluster.model.application_account import ACCOUNT
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import read_topology
 from steps.cluster.state.waiting import read_cluster
 from steps.core import advice
@@ -61,12 +62,12 @@ def follow(entry):
 
 def backup(kube, bucket):
     wait_for_a_free_name()
-    topology = read_topology(kube, "demo", credentials=ROOT)
+    topology = read_topology(ClusterHandle(kube, "demo", ROOT))
     return back_up(BackupJob(topology, ROOT, bucket, "tiphys", Selection(), parallel=1))[0].name
 
 
 def findings(kube):
-    return check_logins(kube, read_cluster(kube, "demo", ROOT), ROOT, 5)
+    return check_logins(kube, read_cluster(ClusterHandle(kube, "demo", ROOT)), ROOT, 5)
 
 
 def login(kube, secret=SECRET):
@@ -109,7 +110,7 @@ def test_second_password_of_a_clone_or_a_replay_ends_except_on_a_standby(group, 
     sql(group[0], "ALTER USER shop IDENTIFIED BY 'leaked too' RETAIN CURRENT PASSWORD")
     monkeypatch.setenv(RUNBOOK, runbook)
     outputs = RestoreOutputs("b", 0, 0.0, 0.0, "", "", "", "", "", "", members_online=3)
-    conclude(kube, "demo", Target(group[0].address, ROOT), outputs, is_new=False, has_replayed=True)
+    conclude(ClusterHandle(kube, "demo"), Target(group[0].address, ROOT), outputs, is_new=False, has_replayed=True)
     logins = [login(kube), login_as("shop", "leaked"), login_as("shop", "leaked too")]
     is_standby = runbook == "create-standby"
     assert [accepts(group[0].address, each) for each in logins] == [not is_standby, is_standby, is_standby]

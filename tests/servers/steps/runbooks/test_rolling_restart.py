@@ -9,6 +9,7 @@ import pytest
 from steps.clients.mysql.connection import close, query
 from steps.cluster.locks import cluster_lock
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.restarts import rejoin
 from steps.cluster.operations.restarts import restart as core
 from steps.cluster.operations.restarts.restart import MemberNotRejoined, RestartEvent, identities, restart
@@ -41,18 +42,20 @@ def kubelet(group: list[Server], kube: Kube) -> Iterator[Kubelet]:
     yield simulator
     signal.signal(signal.SIGTERM, before)
     simulator.broken.clear()
-    cluster_lock.release(kube, "demo", RUN)
-    eventually(lambda: read_topology(kube, "demo").is_whole, "all members to be ONLINE", interval=0.2)
+    cluster_lock.release(ClusterHandle(kube, "demo"), RUN)
+    eventually(lambda: read_topology(ClusterHandle(kube, "demo")).is_whole, "all members to be ONLINE", interval=0.2)
     simulator.stop()
 
 
 def acquire_lock(kube: Kube) -> None:
-    cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock(RUN, "rolling-restart", cluster_lock.now()))
+    cluster_lock.acquire(
+        ClusterHandle(kube, "demo"), cluster_lock.ClusterLock(RUN, "rolling-restart", cluster_lock.now())
+    )
 
 
 def run(kubelet: Kubelet, options: RestartOptions, **more: Any) -> list[RestartEvent]:
     events: list[RestartEvent] = []
-    restart(kubelet.kube, "demo", ROOT, options, workflow=RUN, on_progress=events.append, **more)
+    restart(ClusterHandle(kubelet.kube, "demo", ROOT), options, workflow=RUN, on_progress=events.append, **more)
     return events
 
 
@@ -75,7 +78,9 @@ def test_each_server_restarts_once_and_the_primary_last(kubelet: Kubelet) -> Non
     assert done.new_primary == primary(kubelet.kube) == "demo-1"
     after = started(kubelet)
     assert all(after[name] != before[name] for name in before)
-    assert read_cluster(kubelet.kube, "demo", ROOT).pending.reasons() == [], "no member was left out of the metadata"
+    assert read_cluster(ClusterHandle(kubelet.kube, "demo", ROOT)).pending.reasons() == [], (
+        "no member was left out of the metadata"
+    )
     assert "3 of 3 restarted" in done.summary and "primary demo-0 -> demo-1" in done.summary
     assert done.write_downtime_seconds is None
     assert cluster_lock.read(kubelet.kube.cluster("demo")) is None
@@ -124,7 +129,7 @@ def test_restart_takes_the_rules_for_sessions_from_its_lock(kubelet):
     others = dict.fromkeys(set(kubelet.servers) - {old}, "an earlier identity")
     state = SwitchRules(transaction_seconds=None).lock_state()
     cluster_lock.acquire(
-        kubelet.kube, "demo", cluster_lock.ClusterLock(RUN, "rolling-restart", cluster_lock.now(), state)
+        ClusterHandle(kubelet.kube, "demo"), cluster_lock.ClusterLock(RUN, "rolling-restart", cluster_lock.now(), state)
     )
     with busy_schema(kubelet.servers[old]) as sessions:
         idle = sessions.hold(kubelet.servers[old], "LOCK TABLES stock READ")
@@ -201,8 +206,8 @@ def test_no_eviction_if_a_member_left_while_a_budget_blocked_it(
     try:
         with pytest.raises(Refused, match="the quorum would be at risk"):
             restart(
-                kube, "demo", ROOT, RestartOptions(), workflow=RUN,
-                on_progress=lambda events: held.append(events.pod), stop_reason=lose_another,
+                ClusterHandle(kube, "demo", ROOT), RestartOptions(), workflow=RUN,
+                on_progress=lambda events: held.append(events.pod), stop_reason=lose_another
             )  # fmt: skip
         assert started(kubelet) == before and len(held) == 1
     finally:
@@ -230,7 +235,12 @@ def test_error_in_the_progress_callback_stops_before_the_next_server(kubelet: Ku
 
     acquire_lock(kubelet.kube)
     with pytest.raises(StepError, match="has the wrong value"):
-        restart(kubelet.kube, "demo", ROOT, RestartOptions(Method.SERVER), workflow=RUN, on_progress=fail_after_restart)
+        restart(
+            ClusterHandle(kubelet.kube, "demo", ROOT),
+            RestartOptions(Method.SERVER),
+            workflow=RUN,
+            on_progress=fail_after_restart,
+        )
     assert sum(pid != before[name] for name, pid in started(kubelet).items()) == 1
 
 
@@ -241,11 +251,13 @@ def test_member_has_rejoined_only_after_applying_all_transactions(kubelet: Kubel
     query(connection, "CREATE SCHEMA IF NOT EXISTS t")
     query(connection, "CREATE TABLE IF NOT EXISTS t.t (id INT AUTO_INCREMENT PRIMARY KEY)")
     holder = kubelet.servers[chosen].connect()
-    assert rejoin._apply_lag(read_topology(kube, "demo"), chosen, ROOT) == ""
+    assert rejoin._apply_lag(read_topology(ClusterHandle(kube, "demo")), chosen, ROOT) == ""
     query(holder, "FLUSH TABLES WITH READ LOCK")
     try:
         query(connection, "INSERT INTO t.t VALUES ()")
-        assert "1 transactions left to apply" in rejoin._apply_lag(read_topology(kube, "demo"), chosen, ROOT)
+        assert "1 transactions left to apply" in rejoin._apply_lag(
+            read_topology(ClusterHandle(kube, "demo")), chosen, ROOT
+        )
     finally:
         query(holder, "UNLOCK TABLES")
         close(holder)

@@ -12,6 +12,7 @@ from steps.clients.mysql.password_hash import hash_like, matches
 from steps.cluster.health.application_logins import check_logins
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declaration import PROTECTED
 from steps.cluster.state.cluster_set import ClusterSet
 from steps.cluster.state.operator.accounts import ARCHIVER, account_for
@@ -205,7 +206,7 @@ def test_old_root_password_ends_but_a_running_step_still_connects(kube):
 @pytest.mark.variation
 def test_check_reports_a_kept_root_password_and_its_advice_ends_it(kube):
     def findings():
-        return check_logins(kube, read_cluster(kube, "demo", ROOT), ROOT, 5)
+        return check_logins(kube, read_cluster(ClusterHandle(kube, "demo", ROOT)), ROOT, 5)
 
     old = login(kube, "root")
     rotate("root", keep_old=True)

@@ -9,6 +9,7 @@ from steps.clients.mysql.connection import close, query
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.hold import hold_lock
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.group_mode.switch import choose
 from steps.cluster.operations.restarts import restart
 from steps.cluster.operations.restarts.restart_plan import Method, RestartOptions
@@ -112,7 +113,7 @@ def test_reap_releases_the_lock_of_a_deleted_workflow(kube: Kube, monkeypatch: p
 
 
 def test_lock_of_another_runbook_in_the_same_workflow_is_left_intact(kube: Kube) -> None:
-    with hold_lock(kube, "demo", "run-1", "custom", state={"size": 3}) as held:
+    with hold_lock(ClusterHandle(kube, "demo"), "run-1", "custom", state={"size": 3}) as held:
         with pytest.raises(Refused, match="run-1"):
             scale(workflow="run-1")
         assert cluster_lock.read(kube.cluster("demo")) == held.lock
@@ -127,7 +128,7 @@ def set_weight(server: Server, weight: int) -> None:
 @pytest.fixture
 def heaviest(kube: Kube, servers: list[Server]) -> Iterator[str]:
     """Make demo-2 the primary and give demo-1 the highest weight. Without weights, demo-0 would be elected next."""
-    move_primary(kube, "demo", "demo-2", ROOT)
+    move_primary(ClusterHandle(kube, "demo", ROOT), "demo-2")
     set_weight(servers[1], 90)
     yield "demo-1"
     set_weight(servers[1], 50)
@@ -147,7 +148,7 @@ def test_each_secondary_is_compared_once_if_the_primary_is_removed(servers, heav
 @pytest.mark.variation
 def test_approval_covers_another_new_primary_but_not_an_added_switch(kube, servers, heaviest, monkeypatch):
     actions = []
-    monkeypatch.setattr(scale_step, "apply_action", lambda *given: actions.append(str(given[3])))
+    monkeypatch.setattr(scale_step, "apply_action", lambda *given: actions.append(str(given[1])))
     assert f"make {heaviest} the primary" in ask_and_approve(kube, "demo", monkeypatch, lambda: scale(2)).plan
     assert actions == []
     set_weight(servers[1], 10)
@@ -155,7 +156,7 @@ def test_approval_covers_another_new_primary_but_not_an_added_switch(kube, serve
     assert actions == ["remove server demo-2 (2 left)"]
 
     ask_and_approve(kube, "demo", monkeypatch, lambda: scale(2))
-    move_primary(kube, "demo", "demo-2", ROOT)
+    move_primary(ClusterHandle(kube, "demo", ROOT), "demo-2")
     with pytest.raises(Refused, match="does not cover this: switch the primary"):
         scale(2)
 
@@ -166,12 +167,12 @@ def test_switch_primary_prefers_the_highest_weight(heaviest: str) -> None:
 
 
 def test_set_topology_prefers_the_highest_weight(kube: Kube, heaviest: str) -> None:
-    assert choose(read_topology(kube, "demo"), ROOT, "").pod == heaviest
+    assert choose(read_topology(ClusterHandle(kube, "demo")), ROOT, "").pod == heaviest
 
 
 def test_switchover_drill_prefers_the_highest_weight(kube: Kube, heaviest: str) -> None:
-    topology = read_topology(kube, "demo")
-    chosen = Switchover().preferred_primary(FaultContext(kube, "demo", ROOT), topology)
+    topology = read_topology(ClusterHandle(kube, "demo"))
+    chosen = Switchover().preferred_primary(FaultContext(ClusterHandle(kube, "demo", ROOT)), topology)
     assert [member.pod for member in topology.members if member.id == chosen] == [heaviest]
 
 
@@ -181,5 +182,8 @@ def test_rolling_restart_prefers_the_highest_weight(kube: Kube, heaviest: str) -
         raise Refused(f"{event.kind} {event.pod}")
 
     options = RestartOptions(Method.POD, original_identities={"demo-0": "replaced", "demo-1": "replaced"})
-    with pytest.raises(Refused, match=f"^switching {heaviest}$"), hold_lock(kube, "demo", "run-1", "rolling-restart"):
-        restart.restart(kube, "demo", ROOT, options, workflow="run-1", on_progress=stop_at_first_event)
+    with (
+        pytest.raises(Refused, match=f"^switching {heaviest}$"),
+        hold_lock(ClusterHandle(kube, "demo"), "run-1", "rolling-restart"),
+    ):
+        restart.restart(ClusterHandle(kube, "demo", ROOT), options, workflow="run-1", on_progress=stop_at_first_event)

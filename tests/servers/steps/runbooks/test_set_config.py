@@ -14,6 +14,7 @@ from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.waiting_rollback import after_rebuild
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config.stored import EXTRA_KEY, StoredConfig, read
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.restarts import down_members
 from steps.cluster.state.facts.read_servers import read_servers
 from steps.cluster.state.topology import read_topology, server_addresses
@@ -98,9 +99,9 @@ def pods(group: list[Server], kube: Kube, api: ApiServer) -> Iterator[Pods]:
     before = signal.getsignal(signal.SIGTERM)
     yield simulator
     signal.signal(signal.SIGTERM, before)
-    eventually(lambda: read_topology(kube, "demo").is_whole, "all members to be ONLINE", interval=0.2)
+    eventually(lambda: read_topology(ClusterHandle(kube, "demo")).is_whole, "all members to be ONLINE", interval=0.2)
     simulator.stop()
-    cluster_lock.release(kube, "demo", RUN)
+    cluster_lock.release(ClusterHandle(kube, "demo"), RUN)
     kube.patch("innodbclusters", "demo", {"spec": {"mycnf": MYCNF}})
     kube.patch("configmaps", "demo-initconf", {"data": {EXTRA_KEY: FILES.config_map}})
     for name in simulator.servers:
@@ -140,7 +141,11 @@ def full_state(pods: Pods) -> dict[str, Any]:
         for row in sql(pods, pod, table.format(name))
         if not row[0].startswith(own)
     }
-    return {**found, "files": read(pods.kube, "demo"), "note": cluster_lock.read(pods.kube.cluster("demo"))}
+    return {
+        **found,
+        "files": read(ClusterHandle(pods.kube, "demo")),
+        "note": cluster_lock.read(pods.kube.cluster("demo")),
+    }
 
 
 def values_on_members(pods: Pods, name: str) -> list[Any]:
@@ -157,7 +162,7 @@ def test_dynamic_setting_is_applied_and_stored_without_a_restart(pods: Pods) -> 
 
     assert done.changed == "max_connections" and done.restarted == ""
     assert values_on_members(pods, "max_connections") == [300, 300, 300]
-    assert read(pods.kube, "demo") == StoredConfig(
+    assert read(ClusterHandle(pods.kube, "demo")) == StoredConfig(
         f"{MYCNF}max_connections=300\n", f"{FILES.config_map}max_connections=300\n"
     )
     for pod in pods.servers:
@@ -173,7 +178,10 @@ def test_dynamic_setting_is_applied_and_stored_without_a_restart(pods: Pods) -> 
     back = run("max_connections=DEFAULT")
     assert back.changed == "max_connections" and back.restarted == ""
     assert "note: max_connections: a restarted container reads its pod's old copy" in " ".join(back.summary.split())
-    assert values_on_members(pods, "max_connections") == [151, 151, 151] and read(pods.kube, "demo") == FILES
+    assert (
+        values_on_members(pods, "max_connections") == [151, 151, 151]
+        and read(ClusterHandle(pods.kube, "demo")) == FILES
+    )
     for pod in pods.servers:
         assert sql(pods, pod, "SELECT * FROM performance_schema.persisted_variables") == []
 
@@ -280,7 +288,7 @@ def test_drift_is_reported_and_reset_to_the_spec(pods: Pods) -> None:
     done = run(None)
     assert done.changed == "long_query_time,max_connections"
     assert values_on_members(pods, "long_query_time") == [10, 10, 10]
-    assert read(pods.kube, "demo") == StoredConfig(MYCNF, "[mysqld]\nlong_query_time=10\n")
+    assert read(ClusterHandle(pods.kube, "demo")) == StoredConfig(MYCNF, "[mysqld]\nlong_query_time=10\n")
     assert run(None).drift == 0
     for line, reason in (("no_such=1", "no variable no_such"), ("transaction_read_only=ON", "locks applications out")):
         pods.kube.patch("innodbclusters", "demo", {"spec": {"mycnf": f"{MYCNF}{line}\n"}})
@@ -358,7 +366,10 @@ def test_rollback_restores_the_others_and_finishes_when_a_member_returns(
         monkeypatch.setattr(down_members, "STALL_SECONDS", stall_seconds)
         with pytest.raises(StepError, match="Not ONLINE: demo-2"):
             undo.roll_back_run.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
-    assert values_on_members(pods, "max_connections") == [151, 151, 300] and read(pods.kube, "demo") == FILES
+    assert (
+        values_on_members(pods, "max_connections") == [151, 151, 300]
+        and read(ClusterHandle(pods.kube, "demo")) == FILES
+    )
     lock = cluster_lock.read(pods.kube.cluster("demo"))
     assert lock is not None and lock.waiting_for == ["demo-2"] and after_rebuild(lock, "demo-2") is None
     pods.report_running("demo-2")
@@ -387,7 +398,9 @@ def test_static_setting_restarts_only_the_members_that_lack_it(pods: Pods) -> No
 def test_variables_that_change_each_other_are_stored_and_removed_together(pods: Pods) -> None:
     def stored() -> dict[str, str]:
         return {
-            name: value for name, value in settings_of(read(pods.kube, "demo").config_map).items() if "_server" in name
+            name: value
+            for name, value in settings_of(read(ClusterHandle(pods.kube, "demo")).config_map).items()
+            if "_server" in name
         }
 
     before = full_state(pods)
@@ -419,7 +432,7 @@ def test_setting_is_removed_while_a_member_is_unreachable(pods: Pods) -> None:
             run("max_connections=DEFAULT; character_set_server=DEFAULT")
     finally:
         pods.report_running(away)
-    assert read(pods.kube, "demo") == FILES
+    assert read(ClusterHandle(pods.kube, "demo")) == FILES
     run(raised.value.advice[-1].parameters["settings"])
     assert full_state(pods) == before
 
@@ -439,4 +452,4 @@ def test_advice_removes_a_setting_that_only_one_member_has(pods: Pods) -> None:
 def test_stored_option_that_is_not_a_variable_can_be_removed(pods: Pods) -> None:
     pods.kube.patch("innodbclusters", "demo", {"spec": {"mycnf": f"{MYCNF}mysql_native_password=ON\n"}})
     assert run("mysql_native_password=DEFAULT").changed == "mysql_native_password"
-    assert read(pods.kube, "demo") == FILES
+    assert read(ClusterHandle(pods.kube, "demo")) == FILES

@@ -11,6 +11,7 @@ import pytest
 
 from steps.clients.mysql.connection import close, connect, query
 from steps.cluster.model.config.stored import StoredConfig
+from steps.cluster.model.handle import ClusterHandle
 from steps.runbooks.set_config import step as set_config
 from steps.runbooks.set_config import validate
 from steps.runbooks.set_config.apply import (
@@ -256,7 +257,9 @@ def test_setting_that_blocks_logins_is_rolled_back_on_the_first_member(
     times = {pod: query(item, when) for pod, item in members.items()}
 
     with pytest.raises(SettingRejected) as raised:
-        set_config._set_dynamic(kube, "demo", ROOT, plan, SavedConfig(files, files, kept, {}), persist=True)
+        set_config._set_dynamic(
+            ClusterHandle(kube, "demo", ROOT), plan, SavedConfig(files, files, kept, {}), persist=True
+        )
 
     assert raised.value.pod == "demo-0" and "new connections fail with these settings" in str(raised.value)
     assert "error 1040" in str(raised.value) and "Too many connections" in str(raised.value)

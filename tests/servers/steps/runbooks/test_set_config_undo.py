@@ -8,6 +8,7 @@ import pytest
 from steps.clients.mysql import connection
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config.stored import StoredConfig
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import Temporary
 from steps.runbooks.set_config import rollback as settings_undo
 from steps.runbooks.set_config import step as set_config
@@ -34,16 +35,18 @@ def test_undo_waits_for_an_unreachable_member_but_not_a_removed_one(kube: Kube, 
     before = settings_undo.SavedConfig(FILES, FILES, {"a-2": (SavedVariable("max_connections", "151", None),)}, {})
     if instances == 3:
         with pytest.raises(Temporary, match="a-2: it is unavailable"):
-            settings_undo._on_each_member(kube, "a", ROOT, before, lambda connection, kept: None)
+            settings_undo._on_each_member(ClusterHandle(kube, "a", ROOT), before, lambda connection, kept: None)
     else:
-        assert settings_undo._on_each_member(kube, "a", ROOT, before, lambda connection, kept: None) == {}
+        assert (
+            settings_undo._on_each_member(ClusterHandle(kube, "a", ROOT), before, lambda connection, kept: None) == {}
+        )
 
 
 def test_read_back_from_an_unreachable_member_is_temporary(kube: Kube) -> None:
     cluster(kube, 1)
     plan = ConfigPlan((), {}, (MemberSettings("a-0", {}),), FILES, FILES)
     with pytest.raises(Temporary, match="a-0 cannot be reached"):
-        set_config._read_back(kube, "a", ROOT, plan, "a-0")
+        set_config._read_back(ClusterHandle(kube, "a", ROOT), plan, "a-0")
 
 
 def test_too_many_connections_error_explains_how_to_log_in(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -56,7 +59,7 @@ def test_too_many_connections_error_explains_how_to_log_in(kube: Kube, monkeypat
 
     monkeypatch.setattr(connection, "connect", full)
     with pytest.raises(Temporary, match="1040: all connections are in use.*kubectl exec -it a-0 -n .* -c mysql"):
-        settings_undo._on_each_member(kube, "a", ROOT, before, lambda connection, kept: None)
+        settings_undo._on_each_member(ClusterHandle(kube, "a", ROOT), before, lambda connection, kept: None)
 
 
 def test_buffer_pool_must_fit_in_the_memory_limit() -> None:

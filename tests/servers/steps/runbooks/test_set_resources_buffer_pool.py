@@ -7,6 +7,7 @@ import pytest
 
 from steps.clients.mysql.connection import query
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.amounts import MIB
 from steps.cluster.state.topology import read_topology
 from steps.core.errors import StepError
@@ -26,7 +27,7 @@ PERSISTED = f"SELECT variable_value FROM performance_schema.persisted_variables 
 
 def resize(kube: Kube, mebibytes: int, *, persist: bool = True, **options: object) -> None:
     pool = Pool(mebibytes * MIB, mebibytes * MIB if persist else None)
-    resize_members(read_topology(kube, "demo"), ROOT, dict.fromkeys(PODS, pool), **options)
+    resize_members(read_topology(ClusterHandle(kube, "demo")), ROOT, dict.fromkeys(PODS, pool), **options)
 
 
 def pools(group: list[Server]) -> list[tuple[int, list[int]]]:

@@ -14,6 +14,7 @@ import pytest
 from steps.clients.mysql.connection import close, query
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.group_mode import plan as topology_plan
 from steps.cluster.operations.group_mode import switch as mode_switch
 from steps.cluster.operations.group_mode.plan import Server as Said
@@ -73,7 +74,7 @@ def undo(workflow: str) -> None:
 
 
 def primaries(kube: Kube) -> str:
-    return ",".join(item.pod for item in read_topology(kube, "demo").members if item.role == "PRIMARY")
+    return ",".join(item.pod for item in read_topology(ClusterHandle(kube, "demo")).members if item.role == "PRIMARY")
 
 
 def mode_record(kube: Kube) -> multi_primary.MultiPrimaryMode | None:
@@ -144,7 +145,9 @@ def test_other_runbooks_are_refused_in_multi_primary_mode(kube: Kube) -> None:
         )  # fmt: skip
     # A drill cannot take the cluster lock, even if it passed its safety checks before the switch to multi-primary mode.
     with pytest.raises(Refused, match="is in multi-primary mode"):
-        cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock("drill-1", "kill", cluster_lock.now()))
+        cluster_lock.acquire(
+            ClusterHandle(kube, "demo"), cluster_lock.ClusterLock("drill-1", "kill", cluster_lock.now())
+        )
     assert DrillFacts.__dataclass_fields__["lock"], "drills' guards read the same annotation"
     found = cluster_lock.read(kube.cluster("demo"))
     assert (
@@ -292,7 +295,7 @@ def test_sample_data_of_an_older_release_is_compatible_after_a_reload(
     kube: Kube, servers: list[Server], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def load(replace: bool) -> str:
-        topology = read_topology(kube, "demo")
+        topology = read_topology(ClusterHandle(kube, "demo"))
         return fill(topology, ROOT, "employees", DataSet(MIN_ROWS, 1), parallel=1, replace=replace).change
 
     older = {table: re.sub(r"employees \(emp_no\)$", r"\g<0> ON DELETE CASCADE", ddl) for table, ddl in DDL.items()}
@@ -464,7 +467,7 @@ def test_switch_is_refused_while_a_drill_holds_the_lock(kube: Kube) -> None:
         with pytest.raises(Refused, match="drill-1"):
             change("multi-primary")
         with pytest.raises(Refused, match="drill-1"):
-            multi_primary.write(kube, "demo", multi_primary.MultiPrimaryMode("run-1", "", "demo-0"))
+            multi_primary.write(ClusterHandle(kube, "demo"), multi_primary.MultiPrimaryMode("run-1", "", "demo-0"))
     finally:
         kube.patch("innodbclusters", "demo", {"metadata": {"annotations": {cluster_lock.ANNOTATION: None}}})
     assert mode_record(kube) is None and primaries(kube) == "demo-0"

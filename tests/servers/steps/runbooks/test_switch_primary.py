@@ -12,6 +12,7 @@ from steps.clients.kube.errors import Forbidden
 from steps.clients.mysql.connection import close, query
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state import ledger as ledger_table
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.drills.workload import measure as observing
@@ -151,10 +152,14 @@ def test_switch_to_the_current_primary_changes_nothing(kube: Kube) -> None:
 def test_interrupted_switch_is_resumed_and_not_repeated(kube: Kube, servers: list[Server]) -> None:
     new = another(kube)
     before = {"from": primary(kube), "to": new}
-    cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock("switch-1", NAME, cluster_lock.now(), before))
+    cluster_lock.acquire(
+        ClusterHandle(kube, "demo"), cluster_lock.ClusterLock("switch-1", NAME, cluster_lock.now(), before)
+    )
     # If the step is killed before the switch, a retry keeps the saved target even if another member now ranks higher.
     assert switch().new_primary == new == primary(kube)
-    cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock("switch-1", NAME, cluster_lock.now(), before))
+    cluster_lock.acquire(
+        ClusterHandle(kube, "demo"), cluster_lock.ClusterLock("switch-1", NAME, cluster_lock.now(), before)
+    )
     # If the step is killed after the switch, a retry only cleans up.
     connection = servers[int(new[-1])].connect()
     ledger_table.prepare(connection, "switch-1")
@@ -183,12 +188,12 @@ def test_lock_release_is_retried_and_its_failure_fails_the_run(kube: Kube, monke
     with pytest.raises(StepError, match="(?s)change is complete.*API server is unavailable.*exit handler") as raised:
         switch(back)
     assert raised.value.outputs.new_primary == back == primary(kube) and not isinstance(raised.value, Temporary)
-    release(kube, "demo", "switch-1")
+    release(ClusterHandle(kube, "demo"), "switch-1")
 
 
 def test_switch_is_refused_if_another_workflow_holds_the_lock(kube: Kube) -> None:
     old = primary(kube)
-    cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock("drill-1", "crash", cluster_lock.now()))
+    cluster_lock.acquire(ClusterHandle(kube, "demo"), cluster_lock.ClusterLock("drill-1", "crash", cluster_lock.now()))
     try:
         with pytest.raises(Refused, match="workflow 'drill-1'"):
             switch()
@@ -197,7 +202,7 @@ def test_switch_is_refused_if_another_workflow_holds_the_lock(kube: Kube) -> Non
         outputs = refused.value.outputs
         assert "It would be refused" in outputs.summary and not outputs.new_primary
     finally:
-        cluster_lock.release(kube, "demo", "drill-1")
+        cluster_lock.release(ClusterHandle(kube, "demo"), "drill-1")
     assert primary(kube) == old
 
 
@@ -268,7 +273,7 @@ def test_refused_dry_run_fails_like_the_real_run_and_returns_its_plan(
     kube: Kube, runbook: Any, given: dict[str, Any], plan: str
 ) -> None:
     target = {"namespace": "tiphys", "cluster": "demo"} | ({} if runbook is scale_cluster else {"workflow": "mine"})
-    cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock("drill-1", "crash", cluster_lock.now()))
+    cluster_lock.acquire(ClusterHandle(kube, "demo"), cluster_lock.ClusterLock("drill-1", "crash", cluster_lock.now()))
     try:
         errors = []
         for dry_run in (False, True):
@@ -276,7 +281,7 @@ def test_refused_dry_run_fails_like_the_real_run_and_returns_its_plan(
                 runbook.call(**target, **given, dry_run=dry_run)
             errors.append(refused.value)
     finally:
-        cluster_lock.release(kube, "demo", "drill-1")
+        cluster_lock.release(ClusterHandle(kube, "demo"), "drill-1")
     real, dry = errors
     assert str(real) == str(dry) and real.outputs is None
     assert "would be refused" in getattr(dry.outputs, plan)

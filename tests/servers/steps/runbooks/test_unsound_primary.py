@@ -9,6 +9,7 @@ import pytest
 
 from steps.clients.mysql.connection import query, session
 from steps.cluster.locks.hold import hold_lock
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.group_mode.switch import to_single
 from steps.cluster.operations.restarts import restart
 from steps.cluster.operations.restarts.restart_plan import SPARED, RestartOptions
@@ -126,15 +127,15 @@ def set_mode(mode, primary=None, *, dry_run=False):
 
 
 def drill_choice(kube):
-    topology = read_topology(kube, "demo")
-    chosen = Switchover().preferred_primary(FaultContext(kube, "demo", ROOT), topology)
+    topology = read_topology(ClusterHandle(kube, "demo"))
+    chosen = Switchover().preferred_primary(FaultContext(ClusterHandle(kube, "demo", ROOT)), topology)
     return next(member.pod for member in topology.members if member.id == chosen)
 
 
 def restart_primary(kube, on_progress):
     options = RestartOptions(original_identities={"demo-1": SPARED, "demo-2": SPARED})
-    with hold_lock(kube, "demo", "run-1", "rolling-restart"):
-        restart.restart(kube, "demo", ROOT, options, workflow="run-1", on_progress=on_progress)
+    with hold_lock(ClusterHandle(kube, "demo"), "run-1", "rolling-restart"):
+        restart.restart(ClusterHandle(kube, "demo", ROOT), options, workflow="run-1", on_progress=on_progress)
 
 
 class Reached(StepError):
@@ -190,7 +191,7 @@ def test_shifted_member_is_not_chosen_in_any_stage_of_the_shift(kube, group):
 
 def test_member_with_different_rows_is_not_promoted(kube, group, request):
     request.addfinalizer(lambda: kube.annotate("innodbclusters", "demo", {DIFFERENT_ROWS: None}))
-    servers = {member.id: member.pod == "demo-1" for member in read_topology(kube, "demo").members}
+    servers = {member.id: member.pod == "demo-1" for member in read_topology(ClusterHandle(kube, "demo")).members}
     kube.annotate("innodbclusters", "demo", {DIFFERENT_ROWS: json.dumps({"servers": servers})})
     with pytest.raises(Refused, match="demo-1 has rows that differ"):
         switch("demo-1", dry_run=True)
@@ -199,7 +200,7 @@ def test_member_with_different_rows_is_not_promoted(kube, group, request):
 @pytest.mark.slow
 def test_named_member_needs_the_acceptance(kube, group, capsys):
     diverge(group, 1)
-    warn_of_unsound_members(kube, "demo")
+    warn_of_unsound_members(ClusterHandle(kube, "demo"))
     assert "demo-1 has diverged" in capsys.readouterr().err
     for dry_run in (True, False):
         with pytest.raises(Refused, match="nothing was changed: demo-1 .* different transactions"):
@@ -224,8 +225,8 @@ def test_restart_remembers_a_divergence_that_is_no_longer_visible(kube, group, m
 
     diverge(group, 1)
     monkeypatch.setattr(restart._RollingRestart, "_restart_server", hide_divergence)
-    with pytest.raises(Reached, match="demo-2"), hold_lock(kube, "demo", "run-1", "rolling-restart"):
-        restart.restart(kube, "demo", ROOT, RestartOptions(), workflow="run-1", on_progress=stop)
+    with pytest.raises(Reached, match="demo-2"), hold_lock(ClusterHandle(kube, "demo"), "run-1", "rolling-restart"):
+        restart.restart(ClusterHandle(kube, "demo", ROOT), RestartOptions(), workflow="run-1", on_progress=stop)
 
 
 @pytest.mark.variation
@@ -251,7 +252,7 @@ def test_group_does_not_elect_an_unsound_member_if_mysql_forbids_the_switchover(
 def test_set_topology_skips_an_unsound_member_unless_it_is_named_and_accepted(kube, group):
     diverge(group, 1)
     sql(group[0], TO_MULTI)
-    assert to_single(kube, "demo", ROOT, None, "", 120).primary.pod != "demo-1"
+    assert to_single(ClusterHandle(kube, "demo", ROOT), None, "", 120).primary.pod != "demo-1"
     sql(group[0], TO_MULTI)
     for dry_run in (True, False):
         with pytest.raises(Refused, match="nothing was changed: demo-1 has diverged"):

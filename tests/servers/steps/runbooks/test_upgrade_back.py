@@ -7,6 +7,7 @@ import pytest
 
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.images import pause_updates, resume_updates, updates_paused
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state.topology import Member, Topology
@@ -35,14 +36,14 @@ def cluster(kube: Kube, name: str, version: str) -> None:
 
 def test_journal_entry_without_a_lock_rolls_nothing_back(kube: Kube) -> None:
     cluster(kube, "a", "9.7.4")  # Version 9.7.4 was set by a later upgrade, not by the run that was killed.
-    journal.add(kube, "a", upgrade_lock("killed-early"))
+    journal.add(ClusterHandle(kube, "a"), upgrade_lock("killed-early"))
     assert run() == 1 and noted(kube) == []
     assert kube.cluster("a")["spec"]["version"] == "9.7.4"
 
 
 def test_reap_undoes_drills_before_slow_upgrade_rollbacks(kube: Kube, monkeypatch: Any) -> None:
     cluster(kube, "a", "9.7.4")
-    cluster_lock.acquire(kube, "a", upgrade_lock("terminated"))
+    cluster_lock.acquire(ClusterHandle(kube, "a"), upgrade_lock("terminated"))
     drilled(kube, "b")
     left: list[list[str]] = []
 
@@ -59,7 +60,7 @@ def test_reap_undoes_drills_before_slow_upgrade_rollbacks(kube: Kube, monkeypatc
 def test_run_interrupted_during_rollback_continues_the_rollback(kube: Kube, monkeypatch: Any, key: str) -> None:
     cluster(kube, "a", "9.7.4")
     own = upgrade_lock("upgrade-1")
-    cluster_lock.acquire(kube, "a", replace(own, previous_state={**BEFORE, key: "a-2 did not rejoin."}))
+    cluster_lock.acquire(ClusterHandle(kube, "a"), replace(own, previous_state={**BEFORE, key: "a-2 did not rejoin."}))
     monkeypatch.setattr(upgrade_cluster, "try_rollback", lambda *given: "It was rolled back to 9.7.3.")
     monkeypatch.setattr(RollingUpgrade, "apply", lambda roll: None)
     given = {"backup_max_age": "0", "accept": None, "measure": False, "member_timeout_seconds": 0}
@@ -118,9 +119,9 @@ def test_server_that_has_crashed_once_keeps_its_pod_while_the_group_needs_it(kub
 def test_resumed_change_stops_although_the_rollback_has_healed_the_group(kube, monkeypatch):
     members = ["a-0", "a-1", "a-2"]
     healed = snapshot([pod(kube, name, "9.7.4", ready=True) for name in members], members)
-    monkeypatch.setattr(restart, "wait_until", lambda _kube, _cluster, _login, unmet, **_: unmet(healed))
+    monkeypatch.setattr(restart, "wait_until", lambda _cluster, unmet, **_: unmet(healed))
     with pytest.raises(VerdictAborted):
-        restart.bring_back(kube, "a", None, {}, 60, lambda: "SIGTERM")
+        restart.bring_back(ClusterHandle(kube, "a", None), {}, 60, lambda: "SIGTERM")
 
 
 def test_member_whose_pod_is_stopping_does_not_count_as_a_vote(kube):

@@ -7,6 +7,7 @@ import pytest
 
 from steps.clients.mysql.connection import session
 from steps.cluster.locks import cluster_lock
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.images import pause_updates, tags, updates_paused
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.operations.restarts import down_members
@@ -86,9 +87,9 @@ def test_interrupted_upgrade_is_rolled_back_by_the_exit_handler(platform: Platfo
     kube = platform.kube
     chosen = max(set(platform.servers) - {primary(kube)})
     before = {"version": INSTALLED, "target": AFTER_NEXT, "back": "in place", "servers": {}}
-    cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock(RUN, NAME, cluster_lock.now(), before))
+    cluster_lock.acquire(ClusterHandle(kube, "demo"), cluster_lock.ClusterLock(RUN, NAME, cluster_lock.now(), before))
     pause_updates(kube, "demo")
-    set_version(kube, "demo", AFTER_NEXT, None)
+    set_version(ClusterHandle(kube, "demo"), AFTER_NEXT, None)
     eventually(lambda: platform.version() == AFTER_NEXT)
     kube.evict(chosen)
     eventually(lambda: tags(kube.servers("demo"), SERVER_CONTAINER).get(chosen) == AFTER_NEXT, interval=0.2)
@@ -106,15 +107,15 @@ def test_rollback_does_not_wait_for_a_dead_member(
     upgraded, dead = sorted(set(platform.servers) - {primary(kube)})
     before = {"version": INSTALLED, "target": NEXT, "back": "in place", "servers": {}}
     lock = cluster_lock.ClusterLock(RUN, NAME, cluster_lock.now(), before)
-    cluster_lock.acquire(kube, "demo", lock)
+    cluster_lock.acquire(ClusterHandle(kube, "demo"), lock)
     pause_updates(kube, "demo")
-    set_version(kube, "demo", NEXT, None)
+    set_version(ClusterHandle(kube, "demo"), NEXT, None)
     if another_was_upgraded:
         kube.patch("pods", upgraded, {"spec": {"containers": containers(NEXT)}})
     kube.patch("pods", dead, {"status": {"podIP": None}}, subresource="status")
     with monkeypatch.context() as patch:
         patch.setattr(down_members, "STALL_SECONDS", 0.0)
-        outcome = try_rollback(kube, "demo", lock)
+        outcome = try_rollback(ClusterHandle(kube, "demo"), lock)
     stored = cluster_lock.read(kube.cluster("demo"))
     paused = updates_paused(kube.get("statefulsets", "demo"))
     platform.report_running(dead)
@@ -177,12 +178,14 @@ def test_operator_version_comes_from_the_deployment_before_the_annotation(platfo
 
 
 def test_upgrade_is_refused_if_another_workflow_holds_the_lock(platform: Platform) -> None:
-    cluster_lock.acquire(platform.kube, "demo", cluster_lock.ClusterLock("another", "crash", cluster_lock.now()))
+    cluster_lock.acquire(
+        ClusterHandle(platform.kube, "demo"), cluster_lock.ClusterLock("another", "crash", cluster_lock.now())
+    )
     try:
         with pytest.raises(Refused, match="locked by workflow 'another'"):
             upgrade(NEXT)
     finally:
-        cluster_lock.release(platform.kube, "demo", "another")
+        cluster_lock.release(ClusterHandle(platform.kube, "demo"), "another")
 
 
 @pytest.mark.variation

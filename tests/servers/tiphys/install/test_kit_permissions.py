@@ -15,6 +15,7 @@ from steps.cluster.health.placement import judge_cordons
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.model.client import connect
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.operator.version import read_operator
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
@@ -53,7 +54,7 @@ def admin(own_api, monkeypatch):
 
 
 def start_drain(kube, run):
-    cluster_lock.acquire(kube, "demo", ClusterLock(run, NAME, cluster_lock.now()))
+    cluster_lock.acquire(ClusterHandle(kube, "demo"), ClusterLock(run, NAME, cluster_lock.now()))
     cordon.cordon(kube, "node-1", cordon.Cordon(run, kube.namespace, cluster_lock.now()))
 
 
@@ -76,13 +77,13 @@ def inspect_as_drill(api, admin, roles):
     admin.create("pods", server)
     with acting_as(api, "tiphys-drains", roles) as account, closing(connect("tiphys")) as kube:
         try:
-            return inspect_node(kube, "demo", topology(), DrainOptions("run-1"))
+            return inspect_node(ClusterHandle(kube, "demo"), topology(), DrainOptions("run-1"))
         finally:
             assert account.writes == account.denied == []
 
 
 def test_reap_without_node_permissions_releases_a_stale_lock(own_api, admin):
-    cluster_lock.acquire(admin, "demo", ClusterLock("gone", "switchover", cluster_lock.now()))
+    cluster_lock.acquire(ClusterHandle(admin, "demo"), ClusterLock("gone", "switchover", cluster_lock.now()))
     with acting_as(own_api, "tiphys-reap", KIT_ROLES) as account:
         assert reap.function(namespace="tiphys").reaped == 1
     assert account.denied == [("GET", "/api/v1/nodes")]
@@ -92,7 +93,7 @@ def test_reap_without_node_permissions_releases_a_stale_lock(own_api, admin):
 @pytest.mark.variation
 def test_reap_reports_a_cordon_that_it_may_not_remove_and_cleans_up_the_rest(own_api, admin):
     start_drain(admin, "drain-1")
-    cluster_lock.acquire(admin, "other", ClusterLock("gone", "switchover", cluster_lock.now()))
+    cluster_lock.acquire(ClusterHandle(admin, "other"), ClusterLock("gone", "switchover", cluster_lock.now()))
     for _ in range(2):
         with pytest.raises(CordonNotRemoved, match=r"drain-1 may have left a node cordoned.*--only-node-permissions"):
             run_reap(own_api, KIT_ROLES)
@@ -121,7 +122,7 @@ def test_exit_handler_without_node_permissions_fails_and_releases_the_lock(own_a
 
 
 def test_reap_keeps_the_cordon_of_a_drill_with_the_same_name_in_another_namespace(own_api, admin):
-    cluster_lock.acquire(admin, "demo", ClusterLock("drain-1", NAME, cluster_lock.now()))
+    cluster_lock.acquire(ClusterHandle(admin, "demo"), ClusterLock("drain-1", NAME, cluster_lock.now()))
     cordon.cordon(admin, "node-1", cordon.Cordon("drain-1", "team-b", cluster_lock.now()))
     assert run_reap(own_api, ALL_ROLES).reaped == 1
     assert is_cordoned(admin) and not is_locked(admin, "demo")

@@ -25,6 +25,7 @@ from steps.backups.physical.stored import Recording
 from steps.backups.scratch import records as record
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.option_file import settings_of
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.copy import copy_of
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
@@ -148,14 +149,14 @@ def wait_for_clone(donor, *pods):
         all=lambda *_, **__: [],
         find=lambda *_: None,
     )
-    return seed._wait_for_group(kube, "copy", SimpleNamespace(manifest=backup()), donor, 10)
+    return seed._wait_for_group(ClusterHandle(kube, "copy"), SimpleNamespace(manifest=backup()), donor, 10)
 
 
 @pytest.mark.parametrize(("numbers", "failed_clones"), [([1025, 1025], 2), ([1317, 1025, 1025], 3)])
 def test_second_clone_with_the_same_error_ends_the_restore(fast_clock, monkeypatch, numbers, failed_clones):
     donor, polls = idle_donor(), count(1)
 
-    def advance(kube, name, backup, donor, on_failure, others):
+    def advance(cluster, backup, donor, on_failure, others):
         if donor.playbacks:
             on_failure(f"Error on rename of file {len(donor.playbacks)} (error {numbers[len(donor.playbacks) - 1]})")
         if (poll := next(polls)) % 3 == 1:
@@ -262,7 +263,7 @@ def test_new_cluster_does_not_write_the_keyring_file_of_its_source(monkeypatch, 
     for dependency in ("client", "read_lease", "open_backup"):
         monkeypatch.setattr(step, dependency, MagicMock())
     monkeypatch.setattr(NewCluster, "plan", lambda new, _: (new.wanted, SourceSpec.of(resource)))
-    monkeypatch.setattr(step, "checked_copy", lambda _, name, source, wanted, __: copy_of(source, name, wanted))
+    monkeypatch.setattr(step, "checked_copy", lambda cluster, source, wanted, _: copy_of(source, cluster.name, wanted))
     monkeypatch.setattr(step, "seed", lambda *arguments, **_: built.extend(arguments[-1]()))
     step.clone_backup.call(
         namespace="other",

@@ -7,6 +7,8 @@ import pytest
 
 from steps.backups.loading import sort_space
 from steps.clients.kube.errors import Forbidden
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.model.handle import ClusterHandle
 
 GIB = 2**30
 SERVER = {"name": "mysql", "volumeMounts": [{"name": "tmp", "mountPath": "/tmp/"}]}
@@ -32,7 +34,9 @@ def temporary_directory(monkeypatch):
 
 
 def room(pods, execute):
-    return sort_space.read_sort_room(SimpleNamespace(servers=lambda _: pods, execute=execute), "demo", None)
+    return sort_space.read_sort_room(
+        ClusterHandle(SimpleNamespace(servers=lambda _: pods, execute=execute), "demo", Credentials("root", ""))
+    )
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declared import read_declarations
 from steps.cluster.model.policy.settings import is_switched_off
 from steps.cluster.model.resource import Cluster
@@ -26,14 +27,14 @@ def kube_with(*binary, **data):
 @pytest.mark.parametrize("name", ["checks", None])
 def test_binary_queries_are_refused(name):
     with pytest.raises(BadParameters, match=r"key q\.yaml of ConfigMap .* not UTF-8"):
-        read_queries(kube_with("q.yaml"), "shop", name)
+        read_queries(ClusterHandle(kube_with("q.yaml"), "shop"), name)
 
 
 @pytest.mark.parametrize("data", [{}, {"q": "[]"}])
 def test_only_a_named_config_map_must_have_queries(data):
     with pytest.raises(BadParameters, match="has no queries"):
-        read_queries(kube_with(**data), "shop", "checks")
-    assert read_queries(kube_with(**data), "shop", None)[1] == []
+        read_queries(ClusterHandle(kube_with(**data), "shop"), "checks")
+    assert read_queries(ClusterHandle(kube_with(**data), "shop"), None)[1] == []
 
 
 def test_binary_entry_protects_its_cluster_and_leaves_the_others_alone():

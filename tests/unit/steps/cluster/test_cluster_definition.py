@@ -7,6 +7,7 @@ import click
 import pytest
 
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import (
     SETTINGS,
@@ -143,9 +144,12 @@ def test_refused_settings_create_no_objects() -> None:
     )
     for settings in ("max_connections", "datadir=/tmp"):
         with pytest.raises(BadParameters, match="mycnf"):
-            create_or_update(cast(Kube, kube), "demo", ClusterRequest(3, 2, mycnf=settings))
+            create_or_update(ClusterHandle(cast(Kube, kube), "demo"), ClusterRequest(3, 2, mycnf=settings))
     assert created == []
-    assert create_or_update(cast(Kube, kube), "demo", USUAL) == "created" and created == ["secrets", "innodbclusters"]
+    assert create_or_update(ClusterHandle(cast(Kube, kube), "demo"), USUAL) == "created" and created == [
+        "secrets",
+        "innodbclusters",
+    ]
 
 
 def test_drill_permission_comes_from_the_label() -> None:

@@ -10,6 +10,7 @@ import pytest
 
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.state import waiting
 from steps.cluster.state.operator.pending_work import PendingWork
@@ -35,7 +36,11 @@ def test_crash_looping_server_is_logged_once_and_named_in_the_error(capsys: pyte
     kube = cast(Kube, SimpleNamespace(cluster=lambda name: found, servers=servers, routers=lambda name: list[Any]()))
     root = Credentials("root", "x")
     wait_until(
-        kube, "demo", root, lambda snapshot: "" if looks > 3 else f"{looks}", what="up", deadline=math.inf, interval=0
+        ClusterHandle(kube, "demo", root),
+        lambda snapshot: "" if looks > 3 else f"{looks}",
+        what="up",
+        deadline=math.inf,
+        interval=0,
     )
     lines = [json.loads(line) for line in capsys.readouterr().err.splitlines()]
     reason = (
@@ -46,7 +51,7 @@ def test_crash_looping_server_is_logged_once_and_named_in_the_error(capsys: pyte
     assert logged["pod"] == "demo-0" and logged["why"] == f"{reason.format(1)} mysql --previous"
     assert [item["missing"] for item in lines if item["event"] == "condition-unmet"] == ["1", "2", "3"]
     with pytest.raises(TimedOut, match=f"^Timed out after \\d+ s: pod demo-0 {reason.format(5)} mysql --previous"):
-        wait_until(kube, "demo", root, lambda snapshot: "all", what="up", deadline=0, interval=0)
+        wait_until(ClusterHandle(kube, "demo", root), lambda snapshot: "all", what="up", deadline=0, interval=0)
 
 
 def group(primary: str, *, role: str = "PRIMARY", silent: str = "") -> ClusterSnapshot:
@@ -64,7 +69,7 @@ def test_settled_read_waits_for_the_new_primary(monkeypatch, capsys, fast_clock)
     crashed = [group("ONLINE", silent="demo-0"), group("UNREACHABLE", silent="demo-0")]
     snapshots = iter([*crashed, group("ONLINE"), group("UNREACHABLE")])
     monkeypatch.setattr(waiting, "read_cluster", lambda *_: next(snapshots))
-    found = waiting.read_settled_cluster(cast(Kube, None), "demo", Credentials("root", "x"))
+    found = waiting.read_settled_cluster(ClusterHandle(cast(Kube, None), "demo", Credentials("root", "x")))
     assert found.topology.primary is not None and not found.topology.unreachable
     logged = [json.loads(line) for line in capsys.readouterr().err.splitlines()]
     assert [(item["event"], "failover" in item["goal"]) for item in logged] == [("condition-unmet", True)] * 2
@@ -80,7 +85,7 @@ def test_settled_read_waits_for_the_new_primary(monkeypatch, capsys, fast_clock)
 )
 def test_wait_for_a_primary_is_limited_to_the_failover_time(monkeypatch, snapshot, fast_clock) -> None:
     monkeypatch.setattr(waiting, "read_cluster", lambda *_: snapshot)
-    found = waiting.read_settled_cluster(cast(Kube, None), "demo", Credentials("root", "x"))
+    found = waiting.read_settled_cluster(ClusterHandle(cast(Kube, None), "demo", Credentials("root", "x")))
     assert found.topology.primary is None
     assert fast_clock.skipped <= waiting.FAILOVER_SECONDS + 1
 
@@ -91,7 +96,9 @@ def test_unregistered_primary_is_awaited_only_in_a_new_cluster(monkeypatch, is_n
     snapshots = iter([replace(registered, pending=PendingWork(("demo-0",), primary_unregistered=True)), registered])
     monkeypatch.setattr(waiting, "read_cluster", lambda *_: next(snapshots))
     monkeypatch.setattr(waiting, "cluster_set_of", lambda *_: None)
-    found = waiting.read_settled_cluster(cast(Kube, None), "demo", Credentials("root", "x"), is_new=is_new)
+    found = waiting.read_settled_cluster(
+        ClusterHandle(cast(Kube, None), "demo", Credentials("root", "x")), is_new=is_new
+    )
     assert found.pending.primary_unregistered != is_new
 
 
@@ -102,10 +109,10 @@ def test_crash_loop_ends_the_wait_only_for_a_new_cluster(fast_clock) -> None:
     kube = cast(Kube, SimpleNamespace(cluster=lambda _: found, servers=lambda _: pods, routers=lambda _: []))
     root = Credentials("root", "x")
     with pytest.raises(TimedOut, match="demo cannot start: pod demo-0 is in a crash loop"):
-        wait_until(kube, "demo", root, lambda snapshot: "all", what="up", deadline=0)
+        wait_until(ClusterHandle(kube, "demo", root), lambda snapshot: "all", what="up", deadline=0)
     found["status"]["createTime"] = "2026-01-01T00:00:00Z"
     with pytest.raises(TimedOut, match="Timed out after"):
-        wait_until(kube, "demo", root, lambda snapshot: "all", what="up", deadline=0)
+        wait_until(ClusterHandle(kube, "demo", root), lambda snapshot: "all", what="up", deadline=0)
     pods.clear()
     with pytest.raises(TimedOut, match=r"^Timed out after \d+ s: no pod exists\. Goal: up\."):
-        wait_until(kube, "demo", root, lambda snapshot: "no pod exists", what="up", deadline=0)
+        wait_until(ClusterHandle(kube, "demo", root), lambda snapshot: "no pod exists", what="up", deadline=0)

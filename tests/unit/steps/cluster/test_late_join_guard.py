@@ -2,6 +2,7 @@
 
 import pytest
 
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations import join_guard
 
 GROUP = "8a94f357-aab4-11df-86ab-c80aa9420000"
@@ -30,5 +31,5 @@ def test_guard_does_not_write_while_a_member_that_it_missed_recovers(monkeypatch
 
     monkeypatch.setattr(join_guard, "query", query)
     monkeypatch.setattr(join_guard, "POLL_SECONDS", 0)
-    join_guard._Guard(None, "db")._watch(None, has_majority=True)
+    join_guard._Guard(ClusterHandle(None, "db"))._watch(None, has_majority=True)
     assert written == writes

@@ -9,6 +9,7 @@ import pytest
 
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import Refused, Temporary
 from steps.drills.faults.evidence import FaultTarget
 from steps.drills.faults.fault import Fault, FaultContext
@@ -24,7 +25,7 @@ from tests.help.drills import story
 from tests.help.drills.facts import facts
 from tests.help.waiting import eventually
 
-CONTEXT = FaultContext(cast(Kube, None), "demo", Credentials("", ""), "run-1")
+CONTEXT = FaultContext(ClusterHandle(cast(Kube, None), "demo", Credentials("", "")), "run-1")
 
 
 class FailsToStopOnce(Fault):
@@ -108,7 +109,10 @@ def test_switch_interval_is_restored_if_the_drill_fails(monkeypatch: pytest.Monk
     monkeypatch.setattr("steps.cluster.state.topology.Member.session", MagicMock())
     before, during = sys.getswitchinterval(), []
     drill = Drill(
-        facts(), FaultContext(MagicMock(), "demo", MagicMock()), MagicMock(), DrillParameters(timeout_seconds=60.0)
+        facts(),
+        FaultContext(ClusterHandle(MagicMock(), "demo", MagicMock())),
+        MagicMock(),
+        DrillParameters(timeout_seconds=60.0),
     )
     monkeypatch.setattr(drill, "_wait_until_steady", lambda: during.append(sys.getswitchinterval()))
     monkeypatch.setattr(drill, "_inject_and_watch", MagicMock())

@@ -8,6 +8,7 @@ import pytest
 
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.operations.restarts.restart import RestartEvent
 from steps.cluster.operations.restarts.restart_plan import Method, RestartPlan
@@ -63,11 +64,11 @@ def test_application_is_monitored_only_if_measure_is_set() -> None:
     kube = cast(
         Kube, SimpleNamespace(cluster=lambda name: Cluster(annotated), find=lambda *named: None, namespace="tiphys")
     )
-    assert endpoint_to_watch(kube, "demo", None, True, measure=True) == AppEndpoint("http://10.1.2.3/")
-    assert endpoint_to_watch(kube, "demo", None, True, measure=False) is None
-    assert endpoint_to_watch(kube, "demo", "none", True, measure=True) is None
+    assert endpoint_to_watch(ClusterHandle(kube, "demo"), None, True, measure=True) == AppEndpoint("http://10.1.2.3/")
+    assert endpoint_to_watch(ClusterHandle(kube, "demo"), None, True, measure=False) is None
+    assert endpoint_to_watch(ClusterHandle(kube, "demo"), "none", True, measure=True) is None
     with pytest.raises(BadParameters, match="app-url requires measure=true"):
-        endpoint_to_watch(kube, "demo", "http://10.1.2.4/", True, measure=False)
+        endpoint_to_watch(ClusterHandle(kube, "demo"), "http://10.1.2.4/", True, measure=False)
 
 
 @dataclass
@@ -112,5 +113,5 @@ def test_summary_counts_only_routers_that_were_checked(
     monkeypatch.setattr(routers, "read_route", lambda *arguments: SimpleNamespace(server="u1", error=""))
     old, new = (Member(f"u{n}", f"h{n}", 3306, "ONLINE", "SECONDARY", "9.7.4", f"demo-{n}", "") for n in (0, 1))
     kube = cast(Kube, SimpleNamespace(routers=lambda cluster: [pod]))
-    followed = routers.wait_for_routers(kube, "demo", Credentials("root", "x"), new, 60)
+    followed = routers.wait_for_routers(ClusterHandle(kube, "demo", Credentials("root", "x")), new, 60)
     assert message in switch_primary.describe_routers(followed)

@@ -10,6 +10,7 @@ import pytest
 from steps.clients.kube.api import ExecResult
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import StepError
 from steps.drills.faults import outage as outage_faults
 from steps.drills.faults.evidence import FaultTarget, new_primary, quorum_loss
@@ -246,11 +247,11 @@ class Servers:
 def test_servers_are_killed_concurrently_and_a_failure_names_its_pod(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(outage_faults, "pid_file", lambda context, item: f"/run/{item.pod}.pid")
     servers = Servers()
-    context = FaultContext(cast(Kube, servers), "demo", Credentials("root", "x"))
+    context = FaultContext(ClusterHandle(cast(Kube, servers), "demo", Credentials("root", "x")))
     assert str(FullOutage().inject(context, target())).startswith("3 servers were killed within 0.")
     assert sorted(text.split()[0] for text in servers.killed) == list(story.PODS.values())
     assert all("mysql pid=$(cat /run/demo-" in text and 'kill -9 "$pid"' in text for text in servers.killed)
-    broken = FaultContext(cast(Kube, Servers("demo-1")), "demo", context.credentials)
+    broken = FaultContext(ClusterHandle(cast(Kube, Servers("demo-1")), "demo", context.cluster.credentials))
     with pytest.raises(StepError, match="1 of 3 servers could not be killed: The kill command in demo-1 failed"):
         FullOutage().inject(broken, target())
     assert rollback_state(target())["also"] == ["demo-1", "demo-2"]

@@ -9,6 +9,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import TooManyRequests
 from steps.clients.mysql.connection import Credentials
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import Topology
 from steps.drills.faults.drain import spread
 from steps.drills.faults.drain.spread import ColocatedMember, colocated_members
@@ -44,7 +45,7 @@ def test_group_is_checked_again_after_a_blocked_eviction(
 ) -> None:
     monkeypatch.setattr(spread, "POLL_SECONDS", 0.01)
     kube = BlocksOnce()
-    context = FaultContext(cast(Kube, kube), "demo", Credentials("", ""), "run-1")
+    context = FaultContext(ClusterHandle(cast(Kube, kube), "demo", Credentials("", "")), "run-1")
     monkeypatch.setattr(spread, "read_topology", lambda *_, **__: later if kube.asked else WHOLE)
     pod = {"metadata": {"name": "demo-2", "uid": "u"}, "spec": {}}
     found = spread._move(context, ColocatedMember("demo-2", "b", ("demo-1",)), pod, lambda: "", 0.0)

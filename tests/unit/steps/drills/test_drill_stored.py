@@ -14,6 +14,7 @@ import pytest
 
 from steps.cluster.locks import cluster_lock, journal
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.drills import measurement
 from steps.drills.report import result
@@ -68,7 +69,7 @@ def test_stored_lock_round_trips() -> None:
     assert lock.previous_state["process"] == {"pid": 41, "started": 90210}
     assert journal.entries(cast(Kube, kube)) == [journal.Entry("demo", lock)]
     free = OneCluster({}, {})
-    cluster_lock.acquire(cast(Kube, free), "demo", lock)
+    cluster_lock.acquire(ClusterHandle(cast(Kube, free), "demo"), lock)
     assert free.patches["innodbclusters"]["metadata"]["annotations"] == LOCKS["annotation"]
     assert free.patches["configmaps"]["data"] == LOCKS["journal"]
 

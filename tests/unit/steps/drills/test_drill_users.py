@@ -6,6 +6,7 @@ import click
 import pytest
 
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import BadParameters
 from steps.drills.options import APP_URL, APP_URL_ANNOTATION
@@ -75,14 +76,14 @@ class Api:
     ],
 )
 def test_service_in_the_namespace_resolves_to_its_cluster_ip(host: str, address: str) -> None:
-    app_endpoint = find_app_endpoint(cast(Kube, Api()), "demo", f"http://{host}:8080/x")
+    app_endpoint = find_app_endpoint(ClusterHandle(cast(Kube, Api()), "demo"), f"http://{host}:8080/x")
     assert app_endpoint is not None and app_endpoint.address == address and app_endpoint.host == host
 
 
 def test_url_defaults_to_the_cluster_annotation() -> None:
     kube = cast(Kube, Api("https://shop/"))
-    assert find_app_endpoint(kube, "demo", None) == AppEndpoint("https://shop/", "10.0.0.5")
-    assert find_app_endpoint(kube, "demo", "none") is None
-    assert find_app_endpoint(cast(Kube, Api()), "demo", None) is None
+    assert find_app_endpoint(ClusterHandle(kube, "demo"), None) == AppEndpoint("https://shop/", "10.0.0.5")
+    assert find_app_endpoint(ClusterHandle(kube, "demo"), "none") is None
+    assert find_app_endpoint(ClusterHandle(cast(Kube, Api()), "demo"), None) is None
     with pytest.raises(BadParameters, match=APP_URL_ANNOTATION):
-        find_app_endpoint(cast(Kube, Api("gopher://x")), "demo", None)
+        find_app_endpoint(ClusterHandle(cast(Kube, Api("gopher://x")), "demo"), None)

@@ -7,7 +7,7 @@ import pytest
 from steps.cluster.model import client
 from steps.cluster.model.policy.protection import ASKS
 from steps.cluster.model.resource import Cluster
-from steps.core.advice import CLAIMS, Risk, dumps, loads, note_risk, take_risk
+from steps.core.advice import CLAIMS, Risk, dumps, loads
 from steps.core.runbook import declarations
 from steps.core.submission import submit
 from steps.orchestration.diagnosis import diagnose
@@ -28,7 +28,7 @@ def advised(monkeypatch, tmp_path):
     kube = SimpleNamespace(find_cluster=lambda name: Cluster(metadata={"name": name}))
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
     monkeypatch.setattr(client, "connect", lambda namespace: kube)
-    monkeypatch.setattr(diagnose, "diagnose_cluster", lambda kube, name: diagnose.Diagnosis(advice=entries))
+    monkeypatch.setattr(diagnose, "diagnose_cluster", lambda cluster: diagnose.Diagnosis(advice=entries))
     return entries
 
 
@@ -37,12 +37,11 @@ def real_run(monkeypatch, tmp_path):
     """A function that returns the advice after a dry run with the given arguments."""
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
     monkeypatch.setenv("TIPHYS_WORKFLOW", "dry")
-    take_risk()
 
-    def advice_after(runbook, arguments):
+    def advice_after(runbook, arguments, planned=None):
         run = workflow(runbook, {**arguments, "cluster": "db", "dry-run": "true"})
         monkeypatch.setattr(client, "connect", lambda namespace: SimpleNamespace(get=lambda kind, name: run))
-        [entry] = follow_up(runbook, VALUES | {"dry_run": True}, is_refused=False)
+        [entry] = follow_up(runbook, VALUES | {"dry_run": True}, is_refused=False, planned=planned)
         return entry
 
     return advice_after
@@ -75,8 +74,7 @@ def test_real_run_of_a_custom_runbook_keeps_every_argument(real_run):
     ],
 )
 def test_real_run_has_the_risk_of_the_plan_if_that_is_known(real_run, runbook, planned, risk):
-    note_risk(planned)
-    entry = real_run(runbook, {})
+    entry = real_run(runbook, {}, planned)
     assert entry.risk is risk and ("is lost" in entry.reason) == (risk is Risk.DATA_LOSS)
 
 
@@ -98,7 +96,7 @@ def test_step_that_asks_for_approval_gives_no_advice(advised, tmp_path):
 
 
 def test_failed_diagnosis_does_not_fail_the_cure(advised, monkeypatch):
-    monkeypatch.setattr(diagnose, "diagnose_cluster", lambda kube, name: 1 / 0)
+    monkeypatch.setattr(diagnose, "diagnose_cluster", lambda cluster: 1 / 0)
     assert [each.runbook for each in follow_up("purge-binlogs", VALUES, is_refused=False)] == ["check-cluster"]
 
 

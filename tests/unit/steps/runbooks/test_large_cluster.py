@@ -11,6 +11,7 @@ import pytest
 
 from steps.backups.restoring import cloning
 from steps.cluster.locks import hold
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.restarts import rejoin, restart
 from steps.cluster.operations.restarts.restart_plan import RestartOptions, ServerInstance
 from steps.cluster.state.operator.pending_work import PendingWork
@@ -44,7 +45,7 @@ def stub(monkeypatch, module, *names):
 
 def connected(change, cluster):
     change.kube = cluster.kube
-    change.credentials = ROOT
+    change.handle.credentials = ROOT
     return change
 
 
@@ -85,7 +86,7 @@ def rebuild_member(cluster, monkeypatch, timeout):
 def grow_copy(cluster, monkeypatch, _timeout):
     stub(monkeypatch, cloning, "ApplierWatch", "ClonedServers")
     monkeypatch.setattr(cloning, "guarding_joins", lambda *_: nullcontext())
-    assert cloning.grow(cluster.kube, "demo", Mock(credentials=ROOT), 3) == 3
+    assert cloning.grow(ClusterHandle(cluster.kube, "demo"), Mock(credentials=ROOT), 3) == 3
 
 
 def restart_member(cluster, monkeypatch, timeout):
@@ -94,7 +95,7 @@ def restart_member(cluster, monkeypatch, timeout):
     monkeypatch.setattr(restart.cluster_lock, "read", lambda _: Mock(workflow="run-1"))
     monkeypatch.setattr(rejoin, "_apply_lag", lambda *_: "")
     options = RestartOptions(member_seconds=timeout or 0)
-    rolling = restart._RollingRestart(cluster.kube, "demo", ROOT, options, "run-1", Mock(), lambda: "")
+    rolling = restart._RollingRestart(ClusterHandle(cluster.kube, "demo", ROOT), options, "run-1", Mock(), lambda: "")
     rolling._restart_server(ServerInstance(POD, uid="old"), cluster.snapshot().topology, 1, 3)
 
 
@@ -102,7 +103,7 @@ def drill(cluster, monkeypatch, timeout):
     stub(monkeypatch, drills, "as_last_seen", "last_acknowledged")
     monkeypatch.setattr(drills, "TICK_SECONDS", 0)
     monkeypatch.setattr(drills, "recovery_timeout", lambda *_: 180)
-    run = MagicMock(_by_hand=False, _clock=polling.now, _context=Mock(credentials=ROOT))
+    run = MagicMock(_by_hand=False, _clock=polling.now, _context=Mock(cluster=Mock(credentials=ROOT)))
     run._parameters = Mock(timeout_seconds=timeout or 0, settle_seconds=0)
     run._measurement.injected_at = 0
     run._fault.proof.return_value = Mock(at=0, text="killed")
@@ -247,9 +248,12 @@ def test_lock_outside_a_workflow_outlasts_the_wait(monkeypatch, workflow):
     monkeypatch.setenv("TIPHYS_WORKFLOW", workflow)
     stub(monkeypatch, hold, "acquire_lock")
     monkeypatch.setattr(hold, "expiry_time", lambda seconds: f"{polling.now() + seconds:09.0f}")
-    with hold.hold_lock(LargeCluster(clones=True).kube, "demo", "run-1", "scale-cluster", expires_after=1500) as held:
-        run("scale-cluster", monkeypatch)
-        stored = hold.acquire_lock.call_args.args[2]
+    cluster = LargeCluster(clones=True).install(monkeypatch)
+    handle = ClusterHandle(cluster.kube, "demo", ROOT)
+    monkeypatch.setattr(scale.ScaleCluster, "handle", handle)
+    with hold.hold_lock(handle, "run-1", "scale-cluster", expires_after=1500) as held:
+        scale_up(cluster, monkeypatch, None)
+        stored = hold.acquire_lock.call_args.args[1]
         assert stored == held.lock
         assert stored.expires == "" if workflow else int(stored.expires) > polling.now() + 900
         held.keep()

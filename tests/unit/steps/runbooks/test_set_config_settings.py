@@ -7,6 +7,7 @@ import pytest
 from steps.clients.mysql.option_file import has_value, merge_settings, settings_of
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config.stored import StoredConfig, operator_variables
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.operations.repair.lockout import SWITCHES
 from steps.core.errors import BadParameters
 from steps.runbooks.set_config.plan import ConfigPlan, MemberSettings, config_as_in_spec, config_with_settings
@@ -194,7 +195,7 @@ def test_variables_in_the_operator_files_are_found() -> None:
         def get(self, resource: str, name: str) -> dict[str, Any]:
             return {"data": data} if (resource, name) == ("configmaps", "demo-initconf") else {}
 
-    result = operator_variables(cast(Kube, Operator()), "demo")
+    result = operator_variables(ClusterHandle(cast(Kube, Operator()), "demo"))
     assert result == {"server_id": "my.cnf.in", "local_infile": "my.cnf.in", "log_error_verbosity": "00-basic.cnf"}
 
 

@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.version_path import Back, Version
 from steps.core.errors import TimedOut
@@ -40,7 +41,7 @@ def test_resumed_upgrade_rolls_back_to_the_lowest_version(others, expected):
 
 def test_operator_timeout_names_the_statefulset_and_the_router_deployment(fast_clock):
     with pytest.raises(TimedOut, match=r"statefulsets db 9\.7\.4, deployments db-router 9\.7\.3\."):
-        wait_for_operator(kube_with("9.7.4", "9.7.3"), "db", "9.7.4", None, 1)
+        wait_for_operator(ClusterHandle(kube_with("9.7.4", "9.7.3"), "db"), "9.7.4", None, 1)
 
 
 @pytest.mark.parametrize(("second", "start"), [("8.4.6", "db-0 has"), ("9.7.4", "db-0, db-1 have")])

@@ -20,6 +20,7 @@ from steps.backups.status.binlogs import binlog_status
 from steps.clients.kube.workflows import INSTANCE_LABEL
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
@@ -257,7 +258,7 @@ def test_silent_mirror_is_removed(schedule):
 def test_standby_gets_a_follower_which_is_replaced_if_it_is_silent(schedule):
     [archiver] = schedule.tick()
     old = role_of(schedule.kube.cluster(schedule.name))
-    change_role(schedule.kube, schedule.name, old, Role(uid=old.uid, phase="standby", history="a/b/c"))
+    change_role(ClusterHandle(schedule.kube, schedule.name), old, Role(uid=old.uid, phase="standby", history="a/b/c"))
     [first] = schedule.tick()
     assert first.startswith("follow-archive") and schedule.outputs.failing_standbys == 1
     [second] = schedule.tick(minutes=11)

@@ -14,7 +14,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import BINLOGS_LABEL
-from steps.core.advice import Risk, take_risk
+from steps.core.advice import Risk
 from steps.core.errors import Refused, StepError
 from steps.runbooks.archive_binlogs.history import history_of, open_history
 from tests.help.backups.binlogs import Archived
@@ -46,9 +46,10 @@ def test_dry_run_changes_nothing_and_the_run_keeps_the_last_day(group):
     for name in before[0][:-2]:
         os.utime(group[0].folder / "data" / name, (time.time() - 25 * 3600,) * 2)
     old_bytes = sum(row[1] for row in run(group[0], "SHOW BINARY LOGS")[:-2])
-    plan = purge("24h", dry_run=True).plan
+    planned = purge("24h", dry_run=True)
+    plan = planned.plan
     assert f"up to {before[0][-3]}" in plan and "demo-1: purge no file" in plan
-    assert take_risk() is Risk.NONE
+    assert planned.risk is Risk.NONE
     assert [names(server) for server in group] == before
 
     assert purge("24h").freed_bytes == old_bytes
@@ -97,8 +98,8 @@ def test_absent_server_keeps_everything_until_that_is_accepted(group, kube, spec
     kube.patch_cluster("demo", {"spec": spec})
     held = purge()
     assert held.freed_bytes == 0 and f"{absent} does not respond" in held.plan and "accept=unreachable" in held.plan
+    assert purge(accept="unreachable", dry_run=True).risk is Risk.DATA_LOSS
     assert f"accepted: {absent}" in purge(accept="unreachable").plan and len(names(group[0])) == 1
-    assert take_risk() is Risk.DATA_LOSS
 
 
 @pytest.mark.variation

@@ -14,6 +14,7 @@ from steps.backups.purging.survey import survey
 from steps.clients.mysql.binlog.stream import SourceLost, follow
 from steps.clients.mysql.connection import query
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import StepError
 from steps.orchestration.inspection.examine import examine
 from tests.help.backups.purge import execute_here, make_members, names, purge, write_files
@@ -77,7 +78,9 @@ def blocked_primary(servers, kube, pool):
     eventually(lambda: is_waiting(servers[0]))
     with pytest.raises(StepError, match="demo-0 is still full"):
         purge("24h")
-    (disk,) = [each for each in examine(kube, "demo", "no bucket").of("critical") if each.check == "disk"]
+    (disk,) = [
+        each for each in examine(ClusterHandle(kube, "demo"), "no bucket").of("critical") if each.check == "disk"
+    ]
     print(disk, purge(timeout_seconds=180).summary, sep="\n")
     assert "demo-0: 100%" in disk.seen and "purging frees" in disk.run
     write.result()

@@ -11,7 +11,7 @@ from steps.backups.mirror.location import Location
 from steps.backups.pruning.ownership import Ownership
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import StorageFull
-from steps.core.advice import Risk, take_risk
+from steps.core.advice import Risk
 from tests.help.backups.mirror import ONLY_NEWEST
 from tests.help.s3.faults import Fault
 
@@ -33,8 +33,9 @@ def test_flood_of_backups_does_not_displace_recent_or_verified_ones(site):
     flood = [site.back_up() for _ in range(3)]
     record_pass(site.source, flood[1])
     assert site.mirror().removed == 0
-    assert site.mirror(dry_run=True).removed == 0 and take_risk() is Risk.NONE
-    assert site.mirror(min_age_days=0, dry_run=True).removed == 3 and take_risk() is Risk.DATA_LOSS
+    keeping, pruning = site.mirror(dry_run=True), site.mirror(min_age_days=0, dry_run=True)
+    assert (keeping.removed, keeping.risk) == (0, Risk.NONE)
+    assert (pruning.removed, pruning.risk) == (3, Risk.DATA_LOSS)
     assert site.mirror(min_age_days=0).removed == 3
     assert site.mirror().copied == 0
     assert site.listed() == [flood[-1], good]

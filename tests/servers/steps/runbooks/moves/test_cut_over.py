@@ -7,6 +7,7 @@ import pytest
 
 from steps.clients.mysql.connection import query, session
 from steps.cluster.locks import cluster_lock
+from steps.cluster.model.handle import ClusterHandle
 from steps.core import advice
 from steps.core.errors import Refused, StepError, Temporary
 from steps.migration import table_locks
@@ -119,7 +120,7 @@ def test_other_clients_can_write_while_a_table_lock_is_awaited(sides, monkeypatc
 @pytest.mark.variation
 def test_source_that_restarts_stays_read_only_until_the_advice_reverts_the_cut_over(sides):
     kill_after(BEFORE[2], switch)
-    cluster_lock.release(sides.kube, "demo", "killed")
+    cluster_lock.release(ClusterHandle(sides.kube, "demo"), "killed")
     restart(sides.source)
     assert not can_write(sides.source) and (finding := sides.finding()).severity == "critical"
     with pytest.raises(Refused, match="cut-over is unfinished"):
@@ -216,7 +217,7 @@ def test_lag_is_refused_and_a_stopped_applier_is_started(sides):
         kill_after(f"{comparison.__name__}.{where}", compare)
         sql(sides.source, "INSERT shop.fixed () VALUES ()")
         eventually(lambda: "has stopped" in sides.finding().seen, "the applier to stop")
-        maintain(sides.kube, "demo")
+        maintain(ClusterHandle(sides.kube, "demo"))
         assert_follows(sides)
 
 

@@ -12,6 +12,7 @@ from steps.backups.dumping import dump
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.mysql import driver
 from steps.clients.mysql.connection import query, session
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.facts.values import Volume
 from steps.cluster.state.move_channel import FOR_CHANNEL
 from steps.core import advice
@@ -198,7 +199,9 @@ def test_stopped_or_lost_channel_is_continued_only_at_a_proved_position(sides, g
         for statements in (["STOP REPLICA"], ["STOP REPLICA", "RESET REPLICA ALL"]):
             sql(sides.source, "FLUSH BINARY LOGS")
             file = sql(sides.source, "SHOW BINARY LOGS")[-1][0]
-            eventually(lambda file=file: maintain(sides.kube, "demo") or sides.move.file == file, "a checkpoint")
+            eventually(
+                lambda file=file: maintain(ClusterHandle(sides.kube, "demo")) or sides.move.file == file, "a checkpoint"
+            )
             sql(sides.source, f"PURGE BINARY LOGS TO '{file}'")
             ledger.wait()
             sql(sides.target, *(f"{each} {FOR_CHANNEL}" for each in statements))

@@ -5,6 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from steps.cluster.model.handle import ClusterHandle
 from steps.core.errors import Refused
 from steps.migration.blockers import STAYING_SCHEMAS
 from steps.migration.ending import maintain
@@ -71,7 +72,7 @@ def test_no_acknowledged_write_is_missing(kind, tmp_path, bucket, capfd):
         restart(source)
         ledger.wait()
         eventually(lambda: sides.finding().severity == "ok", "the channel to reconnect")
-        maintain(kube, "demo")
+        maintain(ClusterHandle(kube, "demo"))
         if mode == "rds":
             stack.enter_context(repeating(lambda: heartbeat(source), 0.5))
         logins.append(deploy(source))

@@ -10,6 +10,7 @@ from steps.backups.loading.unlogged import never_alone
 from steps.backups.loading.write_set_history import HISTORY
 from steps.backups.restoring.load import restore_from
 from steps.backups.restoring.primary import on_primary
+from steps.cluster.model.handle import ClusterHandle
 from steps.runbooks.backup.job import BackupJob, back_up
 from tests.help.backups.binlogs import sql
 from tests.help.backups.server import alone
@@ -51,8 +52,7 @@ def test_load_stops_with_the_error_also_in_a_retry_unless_it_is_accepted(kube, b
         def restore(**options):
             source = S3Source(bucket, backup_prefix(name))
             return on_primary(
-                kube,
-                "demo",
+                ClusterHandle(kube, "demo"),
                 lambda to: restore_from(source, to, name=name, only=[], workflow="run", **options),
                 never_alone,
             )

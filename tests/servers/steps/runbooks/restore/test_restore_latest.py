@@ -14,6 +14,7 @@ from steps.backups.dump_format.manifest import Manifest
 from steps.backups.recovery import target as recovery_target
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.inventory import delete_objects
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Refused
 from steps.runbooks.restore import request
@@ -76,8 +77,8 @@ def plan(bucket, backup="latest", created=None, into="copy", **target):
 
 
 def resolve(bucket, backup="latest"):
-    options = {"cluster": "shop", "backup": backup, "from_cluster": None, "schemas": None, "tables": None}
-    found = request.resolve(SimpleNamespace(namespace="tiphys"), bucket, **options)
+    options = {"backup": backup, "from_cluster": None, "schemas": None, "tables": None}
+    found = request.resolve(ClusterHandle(SimpleNamespace(namespace="tiphys"), "shop"), bucket, **options)
     assert found.source.prefix == f"backups/{found.name}/"
     return found.name, found.left_out
 

@@ -14,6 +14,7 @@ from steps.backups.like import planned_servers
 from steps.backups.scratch.cluster import create_or_resume
 from steps.backups.scratch.records import VerificationRequest
 from steps.clients.s3.bucket import Bucket
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import DRILLS_LABEL, ENVIRONMENT_LABEL
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.model.spec.source import SourceSpec
@@ -130,7 +131,7 @@ def deploy(kube, like="backup", clone="auto", **values):
     from_backup = {"start_with": found.servers, "version": found.version, "mycnf": found.overrides, "role": found.role}
     run(create_copy, like=like, **{**values, **from_backup})
     request = ClusterRequest(found.servers, found.routers, found.version, found.mycnf, found.storage)
-    assert create_or_update(kube, "copy", request, earlier=None) == "unchanged"
+    assert create_or_update(ClusterHandle(kube, "copy"), request, earlier=None) == "unchanged"
     return kube.cluster("copy")
 
 
@@ -228,9 +229,9 @@ def test_copy_is_reported_as_created_only_by_the_run_that_created_it(kube, back_
     request = ClusterRequest(found.servers, found.routers, found.version, found.mycnf, found.storage)
     monkeypatch.setenv("TIPHYS_WORKFLOW", "restore-first")
     run(create_copy, like="backup", start_with=found.servers, version=found.version)
-    assert create_or_update(kube, "copy", request, earlier=None) == "created"
+    assert create_or_update(ClusterHandle(kube, "copy"), request, earlier=None) == "created"
     monkeypatch.setenv("TIPHYS_WORKFLOW", "restore-second")
-    assert create_or_update(kube, "copy", request, earlier=None) == "unchanged"
+    assert create_or_update(ClusterHandle(kube, "copy"), request, earlier=None) == "unchanged"
 
 
 def test_all_missing_objects_are_named_before_anything_is_created(kube, back_up):
@@ -267,7 +268,7 @@ def test_like_without_a_spec_is_an_error(kube, back_up, like, message):
 
 def test_like_is_refused_for_an_existing_cluster_and_without_create(kube, back_up):
     back_up(chart_cluster())
-    create_or_update(kube, "copy", ClusterRequest(1, 0), earlier=None)
+    create_or_update(ClusterHandle(kube, "copy"), ClusterRequest(1, 0), earlier=None)
     with pytest.raises(Refused, match="like applies only to a new cluster"):
         deploy(kube)
     with pytest.raises(BadParameters, match="Set create=true"):

@@ -10,6 +10,7 @@ from steps.backups.catalog.leases import active_leases
 from steps.backups.physical.seeding import choice, seed
 from steps.backups.restoring import stored_request as restore_request
 from steps.backups.restoring import unfinished as restore_unfinished
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST
 from steps.core.errors import BadParameters, Refused
 from steps.runbooks.backup.step import backup
@@ -144,7 +145,7 @@ def test_new_cluster_is_not_backed_up_before_its_load_begins(shop, kube, monkeyp
     found = step(find_backup, shop, "backup=latest", "servers=1")
     assert leased(shop) == [shop.first]
     monkeypatch.setenv(restore_request.VARIABLE, found.request)
-    create_or_update(kube, "new", DEFAULT_REQUEST, earlier=None)
+    create_or_update(ClusterHandle(kube, "new"), DEFAULT_REQUEST, earlier=None)
     kube.annotate("innodbclusters", shop.name, kube.cluster("new")["metadata"]["annotations"])
     assert printed(shop)[0][1:] == [f"backup={shop.first}", "servers=1", "create=true", "routers=0"]
     shop.back_up()

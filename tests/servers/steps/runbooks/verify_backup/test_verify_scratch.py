@@ -15,6 +15,7 @@ from steps.cluster.locks import journal
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
 from steps.cluster.model.client import Kube
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.data_volumes import size_in_spec, size_request
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.errors import Refused, Temporary, TimedOut, VerdictInvalid
@@ -212,7 +213,7 @@ def test_volumes_are_removed_if_only_the_journal_entry_remains(kube: Kube) -> No
 def test_stale_journal_entry_does_not_affect_new_cluster_of_same_name(kube: Kube) -> None:
     name = str(create_or_resume(kube, order(), "verify-1")["metadata"]["name"])
     remove(kube, name, "verify-1")
-    journal.add(kube, name, ClusterLock("verify-1", verify_scratch.NAME, ""))
+    journal.add(ClusterHandle(kube, name), ClusterLock("verify-1", verify_scratch.NAME, ""))
     kube.create("innodbclusters", new_cluster(name, ClusterRequest(1, 0)))
     claim(kube, f"datadir-{name}-0")
     reap.function(namespace=NAMESPACE)

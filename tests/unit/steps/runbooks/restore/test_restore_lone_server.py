@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from steps.backups.restoring import cloning
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.resource import Cluster
 from steps.core.errors import Temporary
@@ -27,14 +28,14 @@ class Namespace:
 
 @pytest.mark.parametrize("others", [{"instances": 3}, {"pods": 2}, {"readReplicas": [{"name": "reports"}]}])
 def test_server_is_not_alone_with_other_instances_pods_or_read_replicas(others):
-    assert not cloning.LoneServer(Namespace(**others), "copy", None).is_alone()
+    assert not cloning.LoneServer(ClusterHandle(Namespace(**others), "copy"), None).is_alone()
 
 
 @pytest.mark.parametrize("change", [{"spec": {"instances": 2}}, {"reachable": False}])
 def test_server_is_never_alone_again_after_a_failed_check(change, monkeypatch):
     monkeypatch.setattr(cloning, "RECHECK_SECONDS", 0)
     kube = Namespace()
-    server = cloning.LoneServer(kube, "copy", None)
+    server = cloning.LoneServer(ClusterHandle(kube, "copy"), None)
     assert server.is_alone()
     vars(kube).update(change)
     assert not server.is_alone()
@@ -49,4 +50,4 @@ def test_server_is_never_alone_again_after_a_failed_check(change, monkeypatch):
 def test_archive_needs_logged_rows_only_after_backup_of_same_cluster(binlogs, cluster, day, alone, monkeypatch):
     backup = SimpleNamespace(cluster=cluster, begin=datetime(2026, 5, day, tzinfo=UTC))
     monkeypatch.setattr(cloning, "finished_backups", lambda bucket: [backup])
-    assert cloning.LoneServer(Namespace(binlogs=binlogs), "copy", None).is_alone() is alone
+    assert cloning.LoneServer(ClusterHandle(Namespace(binlogs=binlogs), "copy"), None).is_alone() is alone

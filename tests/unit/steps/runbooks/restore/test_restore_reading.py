@@ -19,6 +19,7 @@ from steps.backups.loading.objects import _parse_account
 from steps.backups.loading.statements import load_statement
 from steps.backups.restoring.primary import wait_for_primary
 from steps.clients.mysql.connection import Credentials
+from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import Member, Topology, View
 from steps.core.errors import Temporary
 from steps.core.log import Progress
@@ -241,6 +242,6 @@ def test_wait_for_primary_skips_unreachable_and_read_only_primaries(monkeypatch:
     monkeypatch.setattr("steps.backups.restoring.primary.read_topology", lambda *_, **__: next(seen))
     monkeypatch.setattr("steps.backups.restoring.primary.require_writable", lambda *_: None)
     kube: Any = SimpleNamespace(servers=lambda _: [])
-    assert wait_for_primary(kube, "demo", Credentials("root", "x")) == "127.98.0.9"
+    assert wait_for_primary(ClusterHandle(kube, "demo", Credentials("root", "x"))) == "127.98.0.9"
     with pytest.raises(Temporary, match="no primary that accepts writes"):
-        wait_for_primary(kube, "demo", Credentials("root", "x"), seconds=-1)
+        wait_for_primary(ClusterHandle(kube, "demo", Credentials("root", "x")), seconds=-1)

@@ -47,7 +47,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
     }.items():
         monkeypatch.setattr(f"steps.backups.restoring.primary.{name}", lambda *_, value=value, **__: value)
     monkeypatch.setattr(step.Target, "session", session)
-    monkeypatch.setattr(step, "conclude", lambda kube, cluster, primary, outputs, **_: outputs)
+    monkeypatch.setattr(step, "conclude", lambda cluster, primary, outputs, **_: outputs)
 
 
 def run(**options: Any) -> Any:
