@@ -72,7 +72,8 @@ def kubeconfig_options(function: Callable[..., Any]) -> Callable[..., Any]:
             vars(error).update(message=add(error.message))
             raise
         except StepError as error:
-            error.args = (add(str(error)),)
+            error.args = (add(error.plain_message),)
+            error.sequels = tuple(map(add, error.sequels))
             raise
 
     return command

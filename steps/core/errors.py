@@ -36,10 +36,16 @@ class StepError(Exception):
 
     @property
     def without_opening(self) -> str:
-        return " ".join(filter(None, [super().__str__(), *self.sequels]))
+        return " ".join(filter(None, [self.plain_message, *self.sequels]))
 
-    def add_sequels(self, *sentences: str) -> None:
+    @property
+    def plain_message(self) -> str:
+        """The message without its opening and its sequels."""
+        return super().__str__()
+
+    def add_sequels(self, *sentences: str) -> Self:
         self.sequels += sentences
+        return self
 
 
 class BadParameters(StepError):

@@ -29,7 +29,7 @@ def submit(runbook: str, reason: str, risk: Risk = Risk.NONE, /, **parameters: o
     Raises:
         ValueError: The runbook would reject the parameters, or they include a claim that only a person can make.
     """
-    from steps.core.registry import steps_of
+    from steps.core.registry import steps_of  # The import loads every declaration.
 
     values = {name.strip("_").replace("_", "-"): as_text(each) for name, each in parameters.items() if each is not None}
     steps = steps_of(runbook)

@@ -27,6 +27,10 @@ REPORTS_SECRET = "tiphys-reports"
 """The optional Secret that delegates may read. Its S3 key is limited to the folder of the runs."""
 
 
+class GatewayForbidden(Forbidden):
+    """The user may not forward a port to the pod of the backup volume."""
+
+
 @contextmanager
 def bucket_of(cluster: UserClient, endpoint: str | None = None) -> Iterator[Bucket]:
     """Yield the bucket that stores a cluster's backups and reports.
@@ -124,7 +128,10 @@ def settings_from(cluster: UserClient, name: str, secret: Mapping[str, str], end
     if endpoint:
         environment["S3_ENDPOINT"] = endpoint
     elif environment["S3_ENDPOINT"] == gateway.endpoint(cluster.namespace):
-        environment["S3_ENDPOINT"] = _forward_to_gateway(cluster)
+        try:
+            environment["S3_ENDPOINT"] = _forward_to_gateway(cluster)
+        except Forbidden as error:
+            raise GatewayForbidden(str(error)) from error
     try:
         check_key_names(name, secret)
         settings = Settings.read(environment)

@@ -15,7 +15,7 @@ from steps.clients.s3.retry import ObjectUnreadable, is_denied, translate_errors
 from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings
 from steps.core.errors import StepError
 from tiphys.clients.objects import ObjectClient
-from tiphys.clients.s3 import open_bucket, settings_of
+from tiphys.clients.s3 import GatewayForbidden, open_bucket, settings_of
 from tiphys.clients.secret_names import secret_name
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
 from tiphys.errors import ToolError
@@ -38,9 +38,9 @@ def check(kube: ObjectClient, s3: S3 | None) -> Finding:  # noqa: C901
     config_map = _config_map(kube)
     try:
         settings = settings_to_check(kube, s3)
-    except Forbidden as error:
-        if "pods" in str(error):
-            return Finding("s3", WARNING, str(error), (_VOLUME,))
+    except GatewayForbidden as error:
+        return Finding("s3", WARNING, str(error), (_VOLUME,))
+    except Forbidden:
         return Finding("s3", WARNING, f"you do not have permission to read Secret {SECRET} in {kube.namespace}")
     except StepError as error:
         if not isinstance(error.__cause__, NotFound):

@@ -44,9 +44,9 @@ from steps.clients.kube.installation import installation_id
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.folders import FOLDER
 from steps.clients.s3.inventory import CONCURRENCY, OpenUpload, list_objects, list_uploads, server_time
-from steps.clients.s3.retry import ObjectNotFound, ObjectUnreadable, is_denied
+from steps.clients.s3.retry import InvalidRange, ObjectNotFound, ObjectUnreadable, is_denied
 from steps.core.advice import manual
-from steps.core.errors import BadParameters, StepError, Temporary
+from steps.core.errors import BadParameters, StepError
 from steps.core.log import log
 from steps.core.timestamps import require_time
 
@@ -217,12 +217,8 @@ def _head_or_error(bucket: Bucket, name: str) -> dict[str, Any] | StepError | No
         return None
     except (InvalidDump, ObjectUnreadable) as error:
         return error
-    except Temporary:
-        raise
-    except StepError as error:
-        if "InvalidRange" in str(error):  # S3 rejects a range request for an empty object.
-            return InvalidDump(f"{MANIFEST} is empty")
-        raise
+    except InvalidRange:  # S3 rejects a range request for an empty object.
+        return InvalidDump(f"{MANIFEST} is empty")
 
 
 def parse_backup(name: str, document: Mapping[str, Any], verification: Verification | None = None) -> Backup:

@@ -92,8 +92,8 @@ class RetentionRules:
             if pair and (name not in self.names() or not re.fullmatch(r"\d{1,5}", value)):
                 raise BadParameters(
                     f"{where} has {pair!r:.60}; expected pairs such as keep-daily=14. The names are "
-                    f"{', '.join(self.names())}, and each value must be a number of 0 or more. Nothing was removed."
-                )
+                    f"{', '.join(self.names())}, and each value must be a number of 0 or more."
+                ).add_sequels("Nothing was removed.")
             if pair:
                 changed[name.replace("-", "_")] = int(value)
         return replace(self, **changed)

@@ -75,9 +75,10 @@ def error_for_status(status: int, body: bytes | str | None, action: str, *, is_t
                 "the pod's service account."
             )
         case 403:
-            forbidden = Forbidden(
-                f"Not allowed (403) to {action}: {message}. The run's service account lacks this permission. Apply "
-                "the Tiphys RBAC manifests again, or ask an administrator to grant it."
+            forbidden = Forbidden(f"Not allowed (403) to {action}: {message}.")
+            forbidden.add_sequels(
+                "The run's service account lacks this permission.",
+                "Apply the Tiphys RBAC manifests again, or ask an administrator to grant it.",
             )
             forbidden.reason = message
             return forbidden

@@ -1,13 +1,15 @@
 """Pure functions that interpret a pod's status."""
 
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
+from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
 from steps.core.documents import lookup
 
 
-def name_of(obj: Object) -> str:
+def name_of(obj: Mapping[str, Any]) -> str:
     return str(obj["metadata"]["name"])
 
 

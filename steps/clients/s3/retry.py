@@ -82,6 +82,10 @@ READ_ONLY_FIELD = "TiphysReadOnly"
 """The field of a response that says whether the client only reads."""
 
 
+class InvalidRange(StepError):
+    """The requested bytes are beyond the end of the object."""
+
+
 class ObjectNotFound(StepError):
     """The requested key does not exist."""
 
@@ -177,6 +181,8 @@ def _error_of_response(prefix: str, error: Any) -> StepError:
     hint = _hint(error, code, status)
     if secret := error.response.get(SECRET_FIELD):
         hint = re.sub("Secret tiphys-s3|ConfigMap tiphys-settings", f"Secret {secret}", hint)
+    if code == "InvalidRange":
+        return InvalidRange(f"{message}. {hint}")
     if code == "InvalidObjectState":
         return ObjectArchived(f"{message}. {hint}")
     if code in _DENIED or code.startswith("KMS."):

@@ -158,8 +158,7 @@ class Runner[Outputs, Found]:
 
     def _rolled_back(self, error: StepError) -> StepError:
         """Roll the change back, and return the error with the result of that."""
-        error.add_sequels(self._change.after_failure(str(error)))
-        return error
+        return error.add_sequels(self._change.after_failure(str(error)))
 
     def _enter_guards(self, stack: ExitStack) -> None:
         rules = self._declaration

@@ -40,8 +40,7 @@ class Reading[T]:
         elif (error := self.future.exception()) is None:
             return self.future.result()
         elif isinstance(error, Forbidden):
-            reason = str(error).partition(" The run's service account")[0]
-            self.gaps.append(Gap(self.source, reason, self.grant))
+            self.gaps.append(Gap(self.source, error.plain_message, self.grant))
         else:
             self.gaps.append(Gap(self.source, str(error) or type(error).__name__, self.remedy))
         return None

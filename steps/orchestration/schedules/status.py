@@ -12,6 +12,7 @@ from steps.backups.status.max_age import BACKUP_SCHEDULE
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.kubectl import kubectl
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.cluster.health.finding import WARNING, Finding, unknown
 from steps.cluster.model.client import Kube
@@ -73,7 +74,7 @@ def stopped_schedules(schedules: Sequence[Object], cluster: Cluster | None = Non
         labels, effect = _SCHEDULES[name]
         if cluster and labels and not any(cluster.labels.get(label) == "on" for label in labels):
             continue
-        target = f"cronworkflow {name} -n {schedule['metadata']['namespace']}"
+        target = f"cronworkflow {name} -n {Meta(schedule).namespace}"
         conditions = (schedule.get("status") or {}).get("conditions") or []
         errors = [each for each in conditions if each["type"] in _ERROR_CONDITIONS and each.get("status") == "True"]
         if schedule["spec"].get("suspend"):
@@ -85,7 +86,7 @@ def stopped_schedules(schedules: Sequence[Object], cluster: Cluster | None = Non
         elif missed := missed_run(schedule, datetime.now(UTC)):
             command = f"kubectl get {target} -o yaml"
             if run := _blocking_run(schedule):
-                command = f"tiphys stop {run} -n {schedule['metadata']['namespace']}"
+                command = f"tiphys stop {run} -n {Meta(schedule).namespace}"
             yield StoppedSchedule(name, f"the CronWorkflow {name} {missed}", effect, command)
 
 
@@ -100,7 +101,7 @@ def parameter_problems(cluster: Cluster, find_template: Callable[[str], Object |
             elif text and (template := find_template(name)):
                 _check_values(key, name, start.read_parameters(template, cluster, key))
         except BadParameters as error:
-            problems[key] = str(error).removesuffix(" Nothing was removed.").rstrip(".")
+            problems[key] = error.plain_message.rstrip(".")
     return problems
 
 
@@ -158,7 +159,7 @@ def _warning(seen: str, effect: str, command: str) -> Finding:
 def missed_run(schedule: Object, now: datetime) -> str:
     """Describe any missed run or invalid schedule. Argo only logs the latter (workflow/cron/controller.go)."""
     spec = schedule["spec"]
-    has_own_condition = spec.get("when") and schedule["metadata"]["name"] != SCHEDULE
+    has_own_condition = spec.get("when") and name_of(schedule) != SCHEDULE
     since = _last_run_or_change(schedule)
     if has_own_condition or since is None:
         return ""

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import backoff_reason, is_ready, is_terminating, name_of
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.locks.hold import HeldLock
@@ -40,20 +41,22 @@ class Restarts:
     allow_outage: bool
     stop_reason: Callable[[], str]
     is_automatic: bool
+    refusals: Sequence[str] = ()
+    """Why the last attempt to restart running servers was not allowed."""
 
     def recorded(self, key: str) -> dict[str, str]:
         return dict(self.held.lock.previous_state.get(key) or {})
 
     def is_replacement(self, pod: Object) -> bool:
         """Return whether this run has already restarted the pod's server."""
-        uid = pod["metadata"]["uid"]
+        uid = Meta(pod).uid
         return bool((self.recorded(DOWN) | self.recorded(ONLINE)).get(name_of(pod), uid) != uid)
 
     def restart_down(self, pod: Object) -> None:
         """Delete the pod of a server that is not in the group. A disruption budget could block its eviction."""
         self._record(DOWN, [pod])
         with suppress(NotFound, Conflict):
-            self.cluster.kube.delete("pods", name_of(pod), uid=pod["metadata"]["uid"])
+            self.cluster.kube.delete("pods", name_of(pod), uid=Meta(pod).uid)
             log("down-member-restarted", pod=name_of(pod))
 
     def restart_running(self, pods: Sequence[Object]) -> str:
@@ -78,6 +81,7 @@ class Restarts:
         reasons = reasons_not_to_restart(snapshot, allow_outage=self.allow_outage)
         if topology.primary and topology.primary.pod in names:
             reasons += snapshot.cluster_set.switch_refusals(self.cluster.name)
+        self.refusals = reasons
         if outside or reasons:
             return "; ".join(reasons)
         spared = dict.fromkeys(map(name_of, snapshot.servers), SPARED)
@@ -121,4 +125,4 @@ class Restarts:
 
 
 def _uids(pods: Sequence[Object]) -> dict[str, str]:
-    return {name_of(pod): pod["metadata"]["uid"] for pod in pods}
+    return {name_of(pod): Meta(pod).uid for pod in pods}

@@ -168,7 +168,7 @@ class ResizeStorage(Change[ResizeStorageOptions, ResizeStorageOutputs, _Found]):
             small = {claim.name: claim.pod for claim in claims if claim.in_use and not claim.holds(found.size)}
             events = "".join(f" Event: {each.rstrip('.')}." for each in resize_warnings(self.kube, small))
             servers = self.resource.server_count
-            outage = [each for each in too_few_servers(servers) if each in str(error)]
+            outage = [each for each in too_few_servers(servers) if each in restarts.refusals]
             inspect = advice.manual(
                 f"Correct what the driver reports:\nkubectl describe pvc -n {options.namespace} {' '.join(small)}",
                 "The volumes did not grow. Some drivers expand only volumes that no pod uses.",
