@@ -117,7 +117,7 @@ def lowest(versions: Sequence[Version]) -> Version:
 
 
 @dataclass(frozen=True)
-class Finding:
+class UpgradeFinding:
     """An obstacle to an upgrade, or a note about it.
 
     Attributes:

@@ -16,9 +16,9 @@ from steps.cluster.locks.hold import expiry_time
 from steps.cluster.model import options as shared
 from steps.cluster.operations.group_mode.plan import (
     ACCEPTABLE,
-    Finding,
     GroupInventory,
     Mode,
+    ModeObstacle,
     findings,
     numbering,
 )
@@ -100,7 +100,7 @@ class _Found:
     lifetime_seconds: int
     topology: Topology
     group: GroupInventory
-    obstacles: Sequence[Finding]
+    obstacles: Sequence[ModeObstacle]
 
 
 class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):

@@ -11,7 +11,7 @@ from itertools import pairwise
 
 from steps.clients.mysql.option_file import loose_settings, settings_of
 from steps.clients.mysql.tokens import tokenize
-from steps.cluster.model.version_path import Finding, Version
+from steps.cluster.model.version_path import UpgradeFinding, Version
 from steps.cluster.state.function_calls import Call, calls_in
 from steps.core.text import join_names
 
@@ -120,7 +120,7 @@ def removed_between(
     }
 
 
-def findings(inventory: Inventory, current: Version, target: Version) -> list[Finding]:
+def findings(inventory: Inventory, current: Version, target: Version) -> list[UpgradeFinding]:
     """Return all compatibility findings. Findings that block the upgrade come first."""
     result = [
         *_settings(inventory, current, target),
@@ -131,7 +131,7 @@ def findings(inventory: Inventory, current: Version, target: Version) -> list[Fi
     ]
     result += [*_code(inventory, current, target), *_direction(current, target)]
     result += [
-        Finding(
+        UpgradeFinding(
             "configuration",
             line,
             "when the version changes, the operator regenerates the ConfigMap from spec.mycnf, so add any setting "
@@ -140,26 +140,26 @@ def findings(inventory: Inventory, current: Version, target: Version) -> list[Fi
         )
         for line in inventory.drift
     ]
-    result += [Finding("not-looked-at", line, "check it manually", stops=False) for line in inventory.skipped]
+    result += [UpgradeFinding("not-looked-at", line, "check it manually", stops=False) for line in inventory.skipped]
     return sorted(result, key=lambda finding: not finding.stops)
 
 
-def _direction(current: Version, target: Version) -> list[Finding]:
+def _direction(current: Version, target: Version) -> list[UpgradeFinding]:
     if current.series != target.series:
         means = (
             "once a server has run it, an in-place downgrade is impossible and the old version can only be restored "
             "from a backup into a new cluster; set accept=series to proceed"
         )
-        return [Finding("series", f"{target} is in a different series than {current}", means)]
+        return [UpgradeFinding("series", f"{target} is in a different series than {current}", means)]
     if target < current:
         means = (
             "MySQL allows this downgrade if no feature of the newer release is in use; set accept=downgrade to proceed"
         )
-        return [Finding("downgrade", f"{target} is older than {current}", means)]
+        return [UpgradeFinding("downgrade", f"{target} is older than {current}", means)]
     return []
 
 
-def _settings(inventory: Inventory, current: Version, target: Version) -> list[Finding]:
+def _settings(inventory: Inventory, current: Version, target: Version) -> list[UpgradeFinding]:
     removed, locations = removed_between(REMOVED, current, target), dict[str, list[str]]()
     for location, text in inventory.cnf.items():
         loose = loose_settings(text)
@@ -167,7 +167,7 @@ def _settings(inventory: Inventory, current: Version, target: Version) -> list[F
             if name not in loose:
                 locations.setdefault(name, []).append(location)
     return [
-        Finding(
+        UpgradeFinding(
             "removed-setting",
             f"{name} is set in {', '.join(location)}",
             f"it was removed in {removed[name]}, and mysqld does not start with it; remove it with set-config",
@@ -177,14 +177,14 @@ def _settings(inventory: Inventory, current: Version, target: Version) -> list[F
     ]
 
 
-def _persisted(inventory: Inventory, current: Version, target: Version) -> list[Finding]:
+def _persisted(inventory: Inventory, current: Version, target: Version) -> list[UpgradeFinding]:
     """Report variables in mysqld-auto.cnf that the target version has removed.
 
     They do not block the upgrade, because mysqld ignores them (9.7.2, sql/persisted_variable.cc). Every 8.0 cluster
     created by the operator has such a variable, because MySQL Shell persists `binlog_transaction_dependency_tracking`.
     """
     return [
-        Finding(
+        UpgradeFinding(
             "persisted-setting",
             f"{name} is persisted on {', '.join(pods)}",
             f"series {series} ignores it with a warning; remove it with RESET PERSIST after the upgrade",
@@ -195,7 +195,7 @@ def _persisted(inventory: Inventory, current: Version, target: Version) -> list[
     ]
 
 
-def _accounts(inventory: Inventory, current: Version, target: Version) -> list[Finding]:
+def _accounts(inventory: Inventory, current: Version, target: Version) -> list[UpgradeFinding]:
     removed = removed_between(PLUGINS, current, target)
     findings = []
     for plugin, accounts in sorted(inventory.accounts.items()):
@@ -205,16 +205,16 @@ def _accounts(inventory: Inventory, current: Version, target: Version) -> list[F
                 f"the plugin was removed in {removed[plugin]}, so they cannot log in; "
                 "run ALTER USER ... IDENTIFIED WITH caching_sha2_password"
             )
-            findings.append(Finding("account", f"{names} log in with {plugin}", means))
+            findings.append(UpgradeFinding("account", f"{names} log in with {plugin}", means))
         elif plugin == NATIVE and current.series < (8, 4) <= target.series and not _native_password_enabled(inventory):
             means = (
                 "8.4 disables it by default; set mysql_native_password=ON, or use ALTER USER to switch to "
                 "caching_sha2_password"
             )
-            findings.append(Finding("account", f"{names} log in with {plugin}", means))
+            findings.append(UpgradeFinding("account", f"{names} log in with {plugin}", means))
         elif plugin == "sha256_password":
             means = "it is deprecated and will be removed in a later series; use caching_sha2_password"
-            findings.append(Finding("account", f"{names} log in with {plugin}", means, stops=False))
+            findings.append(UpgradeFinding("account", f"{names} log in with {plugin}", means, stops=False))
     return findings
 
 
@@ -223,12 +223,12 @@ def _native_password_enabled(inventory: Inventory) -> bool:
     return any(value.upper() in ("ON", "1", "FORCE") for value in values)
 
 
-def _plugins(inventory: Inventory, current: Version, target: Version) -> list[Finding]:
+def _plugins(inventory: Inventory, current: Version, target: Version) -> list[UpgradeFinding]:
     removed = removed_between(
         {key: [plugin for plugin in names if plugin != NATIVE] for key, names in PLUGINS.items()}, current, target
     )
     return [
-        Finding(
+        UpgradeFinding(
             "plugin",
             f"plugin {name} is active",
             f"it was removed in {removed[name]}; migrate to the corresponding component",
@@ -237,7 +237,7 @@ def _plugins(inventory: Inventory, current: Version, target: Version) -> list[Fi
     ]
 
 
-def _tables(inventory: Inventory, current: Version, target: Version) -> list[Finding]:
+def _tables(inventory: Inventory, current: Version, target: Version) -> list[UpgradeFinding]:
     """Report removed functions in table definitions. They cannot be accepted, because the upgrade cannot be undone."""
     findings = []
     for name, series in removed_between(GONE_FUNCTIONS, current, target).items():
@@ -247,7 +247,7 @@ def _tables(inventory: Inventory, current: Version, target: Version) -> list[Fin
                 "upgrade, use ALTER TABLE to drop each one or to redefine it with SHA2(..., 256), which returns "
                 "different values of 64 characters"
             )
-            findings.append(Finding("table", f"{name.upper()}() is called by {join_names(callers, 5)}", means))
+            findings.append(UpgradeFinding("table", f"{name.upper()}() is called by {join_names(callers, 5)}", means))
     return findings
 
 
@@ -256,7 +256,7 @@ def _has_call(expression: str, function: str) -> bool:
     return (function.upper(), "(") in pairwise(token.word for token in tokenize(expression))
 
 
-def _code(inventory: Inventory, current: Version, target: Version) -> list[Finding]:
+def _code(inventory: Inventory, current: Version, target: Version) -> list[UpgradeFinding]:
     removed = removed_between(GONE_FUNCTIONS, current, target)
     findings = []
     for name, series in removed.items():
@@ -264,5 +264,5 @@ def _code(inventory: Inventory, current: Version, target: Version) -> list[Findi
         if callers:
             names = join_names(callers, 5)
             means = f"the function was removed in {series}; use SHA2() instead"
-            findings.append(Finding("function", f"{name.upper()}() is called by {names}", means))
+            findings.append(UpgradeFinding("function", f"{name.upper()}() is called by {names}", means))
     return findings

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.innodbcluster import RESERVED_VARIABLES
-from steps.cluster.model.version_path import Finding
+from steps.cluster.model.version_path import UpgradeFinding
 from steps.core.advice import Advice, Risk, manual
 from steps.core.submission import submit
 from steps.core.text import sentence
@@ -15,7 +15,7 @@ ADVISED_CONSENT = (*_DECISIONS, "account", "function")
 """The findings whose acceptance may be advised. The others can keep a server from starting."""
 
 
-def cures(findings: Sequence[Finding], cluster: Cluster) -> list[Advice]:
+def cures(findings: Sequence[UpgradeFinding], cluster: Cluster) -> list[Advice]:
     """Return what removes each of the findings that stop an upgrade."""
     removed = [each.setting for each in findings if each.setting]
     reserved = [name for name in removed if RESERVED_VARIABLES.fullmatch(name)]

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from steps.cluster.model.version_path import Back, Finding, Path, Version
+from steps.cluster.model.version_path import Back, Path, UpgradeFinding, Version
 from steps.cluster.operations.restarts.restart_plan import outage_notice, restart_scope
 from steps.core.text import DRY_RUN, DRY_RUN_REFUSED, numbered, wrapped
 
@@ -34,7 +34,7 @@ class UpgradePlan:
     old: str
     backup: str = ""
     make_backup: bool = False
-    findings: tuple[Finding, ...] = ()
+    findings: tuple[UpgradeFinding, ...] = ()
     refusals: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     updates_paused: bool = False

@@ -15,7 +15,7 @@ from steps.backups.restoring.primary import find_primary
 from steps.cluster.model.client import Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.policy import approved_plan
-from steps.cluster.model.version_path import Finding, Version
+from steps.cluster.model.version_path import UpgradeFinding, Version
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.text import counted
@@ -78,9 +78,9 @@ def _digest(inventory: Inventory) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
 
 
-def _finding(rejected: MissingObject, version: Version) -> Finding:
+def _finding(rejected: MissingObject, version: Version) -> UpgradeFinding:
     """Refuse what a server checks when it upgrades its data dictionary (sql/dd/impl/upgrade/server.cc)."""
     seen = f"{version} rejects {rejected} ({' '.join(rejected.reason.split()).rstrip('.')})"
     if rejected.kind in _PARTS_OF_TABLES or rejected.error_number == errorcode.ER_PARSE_ERROR:
-        return Finding(FINDING, seen, "an upgraded server may fail to start, so change or drop it first")
-    return Finding(FINDING, seen, "it may not work after the upgrade", stops=False)
+        return UpgradeFinding(FINDING, seen, "an upgraded server may fail to start, so change or drop it first")
+    return UpgradeFinding(FINDING, seen, "it may not work after the upgrade", stops=False)

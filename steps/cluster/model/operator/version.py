@@ -6,10 +6,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.cluster.model.client import Kube
 from steps.cluster.model.resource import Cluster
-from steps.cluster.model.version_path import Finding, Version, parse
+from steps.cluster.model.version_path import UpgradeFinding, Version, parse
 from steps.core.errors import StepError
 from steps.core.log import log
 
@@ -60,7 +61,7 @@ def read_operator(kube: Kube, cluster: Cluster, servers: Sequence[Object]) -> Op
 
 def _candidates(deployments: Sequence[Object], cluster: Cluster, servers: Sequence[Object]) -> Iterator[Operator]:
     running = [
-        Operator(tag, f"its Deployment in namespace {deployment['metadata']['namespace']}", is_sure=True)
+        Operator(tag, f"its Deployment in namespace {Meta(deployment).namespace}", is_sure=True)
         for deployment in deployments
         if (tag := _tag(deployment["spec"]["template"]["spec"], DEPLOYMENT))
     ]
@@ -83,10 +84,12 @@ def _tag(pod_spec: dict[str, Any], container: str) -> str:
     return match[0] if match else ""
 
 
-def finding(operator: Operator | None, target: Version) -> list[Finding]:
+def finding(operator: Operator | None, target: Version) -> list[UpgradeFinding]:
     """Return a finding if the operator is known not to support the target version."""
     if operator is None or target <= operator.newest:
         return []
     means = f"it supports MySQL only up to {operator.newest}; upgrade the operator to {target} or newer first, or set "
     means += "accept=operator" if operator.is_sure else "accept=operator if it has been upgraded since"
-    return [Finding("operator", f"the operator version is {operator.tag}, according to {operator.source}", means)]
+    return [
+        UpgradeFinding("operator", f"the operator version is {operator.tag}, according to {operator.source}", means)
+    ]

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import conditions, container_statuses, is_ready, name_of
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import SCRATCH_LABEL
@@ -37,7 +38,7 @@ _IMAGE_ERRORS = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrIma
 
 
 @dataclass(frozen=True)
-class Obstacle:
+class StartupProblem:
     """A reason why pods do not start.
 
     Attributes:
@@ -54,14 +55,14 @@ class Obstacle:
         return f"{sentence(self.seen)} {self.cure}"
 
 
-def read_obstacles(kube: Kube, cluster: Cluster) -> list[Obstacle]:
+def read_obstacles(kube: Kube, cluster: Cluster) -> list[StartupProblem]:
     """Return one obstacle of each kind, with causes before their consequences."""
     with suppress(Forbidden):  # Not every account that diagnoses a cluster may read workloads.
         if taken := _taken_names(kube, cluster):
             return taken
     servers = kube.servers(cluster.name)
     routers = kube.routers(cluster.name)
-    found: list[Obstacle] = []
+    found: list[StartupProblem] = []
     with suppress(Forbidden):  # Not every account that diagnoses a cluster may read claims and events.
         if not all(map(is_ready, servers)):
             found += _unbound_claims(kube, cluster)
@@ -72,14 +73,14 @@ def read_obstacles(kube: Kube, cluster: Cluster) -> list[Obstacle]:
     # A running cluster's pods have their own diagnosis, with cures that keep the cluster.
     if not found and not cluster.is_initialized:
         found += [obstacle for pod in servers for obstacle in _pod_obstacles(pod)]
-    first_of_kind: dict[str, Obstacle] = {}
+    first_of_kind: dict[str, StartupProblem] = {}
     for obstacle in found:
         first_of_kind.setdefault(obstacle.kind, obstacle)
     is_scratch = SCRATCH_LABEL in cluster.labels
     return [_for_scratch(each) if is_scratch else each for each in first_of_kind.values()]
 
 
-def _taken_names(kube: Kube, cluster: Cluster) -> list[Obstacle]:
+def _taken_names(kube: Kube, cluster: Cluster) -> list[StartupProblem]:
     of_routers = [("Service", cluster.name), ("Deployment", router_deployment(cluster.name))]
     used = [each for each in foreign_workloads(kube, cluster) if cluster.router_count or each not in of_routers]
     if not used:
@@ -89,16 +90,16 @@ def _taken_names(kube: Kube, cluster: Cluster) -> list[Obstacle]:
     cure = "Create the cluster under another name."
     if cluster.is_initialized:
         cure = "Back up the cluster if it has data, and restore it under another name."
-    return [Obstacle(TAKEN_NAME, seen, f"{cure} {deletion_hazard(kube, cluster)}".rstrip())]
+    return [StartupProblem(TAKEN_NAME, seen, f"{cure} {deletion_hazard(kube, cluster)}".rstrip())]
 
 
-def _for_scratch(obstacle: Obstacle) -> Obstacle:
+def _for_scratch(obstacle: StartupProblem) -> StartupProblem:
     """A scratch cluster has no parameters, and may be waiting for the quota that another one uses."""
     cure = "To change the spec of scratch clusters, set the key scratch of the ConfigMap tiphys-profiles."
     return replace(obstacle, cure=cure, may_pass=obstacle.may_pass or obstacle.kind == "admission")
 
 
-def _unbound_claims(kube: Kube, cluster: Cluster) -> Iterator[Obstacle]:
+def _unbound_claims(kube: Kube, cluster: Cluster) -> Iterator[StartupProblem]:
     claims = kube.all("persistentvolumeclaims")
     cure = "Set storage-class to one of the classes that `kubectl get storageclass` lists."
     if classes := working_classes(claims):
@@ -107,18 +108,20 @@ def _unbound_claims(kube: Kube, cluster: Cluster) -> Iterator[Obstacle]:
         is_needed = claim_ordinal(cluster.name, name_of(claim)) in range(cluster.server_count)
         if not is_needed or lookup(claim, "spec", "volumeName"):
             continue
-        events = _events(kube, f"involvedObject.uid={claim['metadata']['uid']}")
+        events = _events(kube, f"involvedObject.uid={Meta(claim).uid}")
         failures = [each for each in events if each.get("reason") in ("ProvisioningFailed", "FailedBinding")]
         if not failures:
             continue
         seen = f"the claim {name_of(claim)} gets no volume: {failures[-1].get('message')}"
         if lookup(failures[-1], "source", "component") != _VOLUME_CONTROLLER:
-            yield Obstacle("volume", seen, "Its provisioner keeps trying. If that lasts, read its log.", may_pass=True)
+            yield StartupProblem(
+                "volume", seen, "Its provisioner keeps trying. If that lasts, read its log.", may_pass=True
+            )
         elif failures[-1] is events[-1]:  # A later event means that the class has appeared.
-            yield Obstacle("volume", seen, cure)
+            yield StartupProblem("volume", seen, cure)
 
 
-def _rejected_pods(kube: Kube, cluster: Cluster, kind: str, name: str) -> Iterator[Obstacle]:
+def _rejected_pods(kube: Kube, cluster: Cluster, kind: str, name: str) -> Iterator[StartupProblem]:
     def is_own(event: Object) -> bool:
         subject = event["involvedObject"]["name"]
         owner = subject.rpartition("-")[0] if kind == "ReplicaSet" else subject
@@ -130,7 +133,7 @@ def _rejected_pods(kube: Kube, cluster: Cluster, kind: str, name: str) -> Iterat
             "Use a profile that meets this rule, or change the rule. For Pod Security restricted, set "
             "profile=restricted, which needs operator 9.1 and no log collector."
         )
-        yield Obstacle("admission", f"Kubernetes rejects the pods of {name}: {events[-1].get('message')}", cure)
+        yield StartupProblem("admission", f"Kubernetes rejects the pods of {name}: {events[-1].get('message')}", cure)
 
 
 def _events(kube: Kube, selector: str) -> list[Object]:
@@ -142,25 +145,27 @@ def _time_of(event: Object) -> str:
     return str(event.get("lastTimestamp") or event["metadata"]["creationTimestamp"])
 
 
-def _pod_obstacles(pod: Object) -> Iterator[Obstacle]:
+def _pod_obstacles(pod: Object) -> Iterator[StartupProblem]:
     name = name_of(pod)
     scheduled = conditions(pod).get("PodScheduled", {})
     if scheduled.get("status") == "False":
         cure = "Unless a node or a volume is being added, lower cpu and memory, or change the placement in a profile."
-        yield Obstacle("scheduling", f"the pod {name} has no node: {scheduled.get('message')}", cure, may_pass=True)
+        yield StartupProblem(
+            "scheduling", f"the pod {name} has no node: {scheduled.get('message')}", cure, may_pass=True
+        )
     for container in container_statuses(pod.get("status") or {}):
         exits = {lookup(container, state, "terminated", "reason") for state in ("state", "lastState")}
         if "OOMKilled" in exits and not container.get("ready"):
             seen = f"the container {container['name']} of {name} was killed for lack of memory"
-            yield Obstacle("memory", seen, "Set memory, or raise it.")
+            yield StartupProblem("memory", seen, "Set memory, or raise it.")
         if lookup(container, "state", "waiting", "reason") in _IMAGE_ERRORS:
             cure = "Check version, or set imageRepository and imagePullSecrets in a profile."
-            yield Obstacle("image", f"the image {container.get('image')} cannot be pulled", cure, may_pass=True)
+            yield StartupProblem("image", f"the image {container.get('image')} cannot be pulled", cure, may_pass=True)
     if crash := crash_loop([pod]):
-        yield Obstacle("crash", crash, "Correct what that log names, such as a value in mycnf.")
+        yield StartupProblem("crash", crash, "Correct what that log names, such as a value in mycnf.")
 
 
-def correction_advice(kube: Kube, cluster: Cluster, obstacles: Sequence[Obstacle]) -> list[Advice]:
+def correction_advice(kube: Kube, cluster: Cluster, obstacles: Sequence[StartupProblem]) -> list[Advice]:
     """Return how to replace a cluster that never started, because the operator ignores changes to its spec."""
     if cluster.is_initialized or SCRATCH_LABEL in cluster.labels or not obstacles:
         return []

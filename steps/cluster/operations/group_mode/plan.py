@@ -1,6 +1,6 @@
 """Pure functions that find obstacles to a change of group mode and explain their consequences."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
@@ -22,7 +22,7 @@ class Mode(StrEnum):
 
 
 @dataclass(frozen=True)
-class Finding:
+class ModeObstacle:
     """An obstacle to the mode switch.
 
     Attributes:
@@ -43,10 +43,6 @@ class Finding:
     def blocker(self) -> Blocker:
         text = f"{self.name}: {self.seen}. {self.means}. To fix: {self.run}"
         return Blocker(text, name=self.name if self.acceptable else "")
-
-    def __str__(self) -> str:
-        accepted = f", or set accept={self.name}" if self.acceptable else ""
-        return self.blocker.text + accepted
 
 
 ACCEPTABLE = ("tables-without-key", "cascading-foreign-keys", "serializable-sessions", "open-transactions")
@@ -105,13 +101,13 @@ class GroupInventory:
         return None if len(single_primary) != 1 else Mode.SINGLE if single_primary == {True} else Mode.MULTI
 
 
-def findings(inventory: GroupInventory, mode: Mode) -> list[Finding]:
+def findings(inventory: GroupInventory, mode: Mode) -> list[ModeObstacle]:
     """Return the obstacles to switching to a mode now."""
     general = [*_group_findings(inventory, mode), *_activity_findings(inventory, mode)]
     return general if mode is Mode.SINGLE else [*general, *_table_findings(inventory), *_session_findings(inventory)]
 
 
-def _group_findings(inventory: GroupInventory, mode: Mode) -> list[Finding]:
+def _group_findings(inventory: GroupInventory, mode: Mode) -> list[ModeObstacle]:
     topology, findings = inventory.topology, []
     majority = topology.expected // 2 + 1
     is_whole = topology.online == len(topology.members) == topology.expected
@@ -120,7 +116,7 @@ def _group_findings(inventory: GroupInventory, mode: Mode) -> list[Finding]:
         silent = "; ".join(f"{pod}: {why}" for pod, why in topology.unreachable.items())
         needed = topology.expected if mode is Mode.MULTI else majority
         findings.append(
-            Finding(
+            ModeObstacle(
                 "members",
                 f"{topology.summary()}{'; ' + silent if silent else ''}, expected {needed} of {topology.expected} "
                 "ONLINE, with no member joining or UNREACHABLE",
@@ -130,7 +126,7 @@ def _group_findings(inventory: GroupInventory, mode: Mode) -> list[Finding]:
         )
     if inventory.waiting and mode is Mode.MULTI:
         findings.append(
-            Finding(
+            ModeObstacle(
                 "pods",
                 ", ".join(inventory.waiting),
                 "In multi-primary mode, Oracle's operator cannot rejoin a server to the group",
@@ -140,12 +136,12 @@ def _group_findings(inventory: GroupInventory, mode: Mode) -> list[Finding]:
     if inventory.silent:
         reasons = "; ".join(f"{pod}: {why}" for pod, why in inventory.silent.items())
         findings.append(
-            Finding("silent", reasons, "The member's settings are unknown", "run check-cluster, then try again")
+            ModeObstacle("silent", reasons, "The member's settings are unknown", "run check-cluster, then try again")
         )
     versions = sorted({member.version for member in topology.members})
     if len(versions) > 1 and mode is Mode.MULTI:
         findings.append(
-            Finding(
+            ModeObstacle(
                 "versions",
                 f"members run {', '.join(versions)}",
                 "In multi-primary mode, members with a newer version are read-only",
@@ -155,12 +151,12 @@ def _group_findings(inventory: GroupInventory, mode: Mode) -> list[Finding]:
     return findings
 
 
-def _activity_findings(inventory: GroupInventory, mode: Mode) -> list[Finding]:
+def _activity_findings(inventory: GroupInventory, mode: Mode) -> list[ModeObstacle]:
     findings = []
     for pod, server in sorted(inventory.servers.items()):
         if server.stages:
             findings.append(
-                Finding(
+                ModeObstacle(
                     "running-action",
                     f"{pod}: {', '.join(server.stages)}",
                     "Another group action is in progress, and only one can run at a time",
@@ -177,7 +173,7 @@ def _activity_findings(inventory: GroupInventory, mode: Mode) -> list[Finding]:
                 )
             )
             findings.append(
-                Finding(
+                ModeObstacle(
                     "open-transactions",
                     f"{pod}: {len(old)} open for {OPEN_SECONDS} s or more, the oldest for {max(old)} s",
                     means,
@@ -188,11 +184,11 @@ def _activity_findings(inventory: GroupInventory, mode: Mode) -> list[Finding]:
     return findings
 
 
-def _table_findings(inventory: GroupInventory) -> list[Finding]:
+def _table_findings(inventory: GroupInventory) -> list[ModeObstacle]:
     findings = []
     if inventory.engines:
         findings.append(
-            Finding(
+            ModeObstacle(
                 "engines",
                 f"{join_names(inventory.engines, 5)}",
                 "Only InnoDB transactions can be certified, so the group rejects writes to these tables (error 3098)",
@@ -201,7 +197,7 @@ def _table_findings(inventory: GroupInventory) -> list[Finding]:
         )
     if inventory.keyless:
         findings.append(
-            Finding(
+            ModeObstacle(
                 "tables-without-key",
                 f"{join_names(inventory.keyless, 5)}",
                 "Conflict detection needs a key, so the group rejects writes to these tables in either mode (error "
@@ -212,7 +208,7 @@ def _table_findings(inventory: GroupInventory) -> list[Finding]:
         )
     if inventory.cascades:
         findings.append(
-            Finding(
+            ModeObstacle(
                 "cascading-foreign-keys",
                 f"{join_names(inventory.cascades, 5)}",
                 "Cascaded changes are not certified, so in multi-primary mode the group rejects all writes to the "
@@ -224,12 +220,12 @@ def _table_findings(inventory: GroupInventory) -> list[Finding]:
     return findings
 
 
-def _session_findings(inventory: GroupInventory) -> list[Finding]:
+def _session_findings(inventory: GroupInventory) -> list[ModeObstacle]:
     findings = []
     serializable = sorted(pod for pod, server in inventory.servers.items() if server.isolation == "SERIALIZABLE")
     if serializable:
         findings.append(
-            Finding(
+            ModeObstacle(
                 "isolation",
                 f"transaction_isolation is SERIALIZABLE on {', '.join(serializable)}",
                 "In multi-primary mode, the group rejects all writes at this isolation level (error 3098)",
@@ -239,7 +235,7 @@ def _session_findings(inventory: GroupInventory) -> list[Finding]:
     sessions = {pod: server.serializable for pod, server in sorted(inventory.servers.items()) if server.serializable}
     if sessions and not serializable:
         findings.append(
-            Finding(
+            ModeObstacle(
                 "serializable-sessions",
                 ", ".join(f"{number} on {pod}" for pod, number in sessions.items()),
                 "These sessions use SERIALIZABLE, so their writes fail in multi-primary mode (error 3098)",
@@ -248,10 +244,6 @@ def _session_findings(inventory: GroupInventory) -> list[Finding]:
             )
         )
     return findings
-
-
-def unaccepted(findings: Collection[Finding], accepted: Collection[str]) -> list[Finding]:
-    return [finding for finding in findings if not (finding.acceptable and finding.name in accepted)]
 
 
 def numbering(servers: Mapping[str, Server]) -> dict[str, tuple[int, int]]:

@@ -12,7 +12,7 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.creation import plan_cluster
 from steps.cluster.model.spec.innodbcluster import ClusterRequest
 from steps.cluster.operations.creation.startup import (
-    Obstacle,
+    StartupProblem,
     StartupWatch,
     correction_advice,
     explaining_startup,
@@ -225,7 +225,7 @@ def test_removal_keeps_every_volume_that_could_hold_data(kube):
     add_claim(kube, "datadir-shop-4", cluster="other")
 
     def deleted():
-        advice = correction_advice(kube, cluster, [Obstacle("volume", "", "")])
+        advice = correction_advice(kube, cluster, [StartupProblem("volume", "", "")])
         return [each.manual.partition("delete pvc ")[2] for each in advice]
 
     assert deleted() == ["datadir-shop-0 datadir-shop-1"]

@@ -11,7 +11,7 @@ from steps.cluster.model.spec import taken_names
 from steps.cluster.model.spec.creation import plan_cluster
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.operations.creation import rejection
-from steps.cluster.operations.creation.startup import Obstacle, correction_advice, read_obstacles
+from steps.cluster.operations.creation.startup import StartupProblem, correction_advice, read_obstacles
 from steps.core.errors import Refused, Temporary
 from steps.orchestration.diagnosis.causes import startup_obstacles
 from steps.orchestration.diagnosis.deleted import deleted_cluster
@@ -152,7 +152,7 @@ def test_unreadable_kind_fails_the_plan_and_withholds_the_deletion(kube, monkeyp
     monkeypatch.setattr(Kube, "find", find)
     with pytest.raises(Forbidden):
         plan_cluster(ClusterHandle(kube, "shop"), REQUEST)
-    assert correction_advice(kube, existing(kube), [Obstacle("volume", "", "")]) == []
+    assert correction_advice(kube, existing(kube), [StartupProblem("volume", "", "")]) == []
 
 
 def test_refused_scratch_cluster_leaves_no_record_and_removes_no_foreign_volume(kube):
@@ -182,7 +182,7 @@ def test_cluster_over_another_workload_is_diagnosed_without_a_deletion(kube, mon
     cluster = existing(kube)
     (finding,) = startup_obstacles(kube, cluster)
     assert f"{kind} {name} of another workload" in finding.seen and "Do not delete" in finding.run
-    assert correction_advice(kube, cluster, [Obstacle("volume", "", "")]) == []
+    assert correction_advice(kube, cluster, [StartupProblem("volume", "", "")]) == []
     assert "kubectl delete" not in str(rejection.rejection_error(kube, cluster))
 
 

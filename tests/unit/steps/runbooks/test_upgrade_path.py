@@ -3,7 +3,7 @@
 import pytest
 
 from steps.cluster.model.operator.images import tag_of, unrecoverable
-from steps.cluster.model.version_path import Back, Finding, Path, Version, parse, upgrade_path
+from steps.cluster.model.version_path import Back, Path, UpgradeFinding, Version, parse, upgrade_path
 from steps.core.text import WIDTH
 from steps.runbooks.upgrade_cluster.compatibility import Inventory, findings
 from steps.runbooks.upgrade_cluster.plan import UpgradePlan
@@ -83,7 +83,7 @@ def test_version_is_read_from_the_image_tag(image: str, tag: str) -> None:
     assert tag_of(image) == tag
 
 
-def names(found: list[Finding]) -> list[str]:
+def names(found: list[UpgradeFinding]) -> list[str]:
     return [item.name for item in found if item.stops and item.name != "series"]
 
 
