@@ -11,6 +11,7 @@ from typing import Any
 import yaml
 
 from sensors.size import check_size
+from steps.clients.kube.pods import name_of
 from tiphys.chart import files as chart
 from tiphys.install import kustomize, pack
 from tiphys.monitoring import alerts, dashboard, page
@@ -45,7 +46,7 @@ def built() -> Iterator[tuple[str, str, dict[str, Any]]]:
             manifest: dict[str, Any] = (
                 manifest_source if isinstance(manifest_source, dict) else manifest_source.to_dict()
             )
-            name = manifest["metadata"]["name"]
+            name = name_of(manifest)
             if name.replace("-", "_") != module.name:
                 raise ValueError(
                     f"{package}/{module.name}.py builds an object named {name!r}; the file name and object name "
@@ -84,7 +85,7 @@ class Rendering:
                 text = f"{MARK}{package}/{module}.py; change that file, not this one.\n{as_yaml(patch)}"
                 files[f"../overlays/{name}"] = text
             overlay = getattr(code, "OVERLAY", None)
-            path = f"{package}/{manifest['metadata']['name']}.yaml"
+            path = f"{package}/{name_of(manifest)}.yaml"
             if overlay:
                 path = f"../overlays/{overlay}/component/{package}.yaml"
             heading = f"{MARK}{package}/{module}.py; change that file, not this one.\n"

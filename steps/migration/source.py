@@ -12,6 +12,7 @@ from steps.backups.dump_format.server_schema import Selection
 from steps.backups.dumping.snapshot import Snapshot, binlog_status_sql, take_snapshot
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.kube.bodies import decode_secret
+from steps.clients.kube.metadata import Meta
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query, session
 from steps.clients.mysql.error_numbers import cause_number
 from steps.cluster.model.client import Kube
@@ -86,7 +87,7 @@ class SourceServer:
             raise BadParameters(f"Secret {secret} {found}. It needs host, port (a number), user and password.")
         trust = source_trust(kube.namespace, secret, values)
         password = values["password"].rstrip("\r\n")
-        credentials = Credentials(user, password, trust, cluster_uid=stored["metadata"]["uid"])
+        credentials = Credentials(user, password, trust, cluster_uid=Meta(stored).uid)
         return cls(secret, host, int(port), credentials, server)
 
     def channel_trust(self) -> ChannelTrust:

@@ -10,6 +10,7 @@ import click
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import failures_of, next_of
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, arguments_of, is_over, nodes_of, outputs_of, phase_of, template_of
 from steps.cluster.model import client
@@ -132,7 +133,7 @@ def _start(kube: Kube, caller: _Caller, template: Object, values: Mapping[str, s
     for number in itertools.count(1):
         manifest = run_manifest(f"{runbook}-{caller.digest}-{number}", runbook, CALL, values, template)
         if caller.workflow:
-            manifest["metadata"]["annotations"] = {child_runs.CALLER_UID: caller.workflow["metadata"]["uid"]}
+            manifest["metadata"]["annotations"] = {child_runs.CALLER_UID: Meta(caller.workflow).uid}
         manifest["spec"] |= priority_of(runbook)
         child, is_new = child_runs.create_once(kube, manifest)
         has_failed = phase_of(child) in FAILED or child_runs.stopping(child)

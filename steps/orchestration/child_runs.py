@@ -74,7 +74,7 @@ def stop(kube: Kube, run: str) -> None:
         workflow = kube.find("workflows", run)
         if workflow is not None and has_not_started(workflow):
             try:
-                version = str(workflow["metadata"]["resourceVersion"])
+                version = Meta(workflow).resource_version
                 kube.patch("workflows", run, {"spec": {"shutdown": "Terminate"}}, resource_version=version)
                 log("drill-terminated", run=run, why="the drill had not started")
                 return

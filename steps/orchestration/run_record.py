@@ -6,6 +6,7 @@ from datetime import datetime
 
 from steps.backups.loading.row_values import without_row_values
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.cluster.model.origin import trigger_of
 from steps.cluster.model.people import Person, people_of
 from steps.cluster.model.policy.approved_plan import REQUESTED
@@ -77,7 +78,7 @@ def record_of(run: Run) -> RunRecord:
         run=run.name,
         attempt=run.id,
         runbook=run.template,
-        namespace=run.workflow["metadata"]["namespace"],
+        namespace=Meta(run.workflow).namespace,
         cluster=run.cluster,
         parameters={name: _storable(value) for name, value in parameters.items()} | removed,
         plan=_REMOVED if removed else _storable(without_row_values(_first_plan(run))),  # Plans quote parameters.

@@ -6,6 +6,7 @@ Argo does not check enums if a template is submitted by reference, and it detect
 from collections.abc import Mapping
 from typing import Any
 
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import CRON_LABEL
 from steps.core.runbook import priority_of
 from steps.core.substitution import substitution_problem
@@ -23,7 +24,7 @@ def errors_by_rules(template: dict[str, Any], values: dict[str, str], rules: Map
             use some values directly in mutex names and `when` conditions.
         rules: The result of :func:`tiphys.argo.rules.rules_by_parameter`.
     """
-    name = template["metadata"]["name"]
+    name = name_of(template)
     errors = [f"{name} has no parameter {key!r}{_hint(key, list(rules))}" for key in values if key not in rules]
     for key, rule in rules.items():
         if key in values:
@@ -42,7 +43,7 @@ def errors_by_rules(template: dict[str, Any], values: dict[str, str], rules: Map
 
 def parameter_errors(template: dict[str, Any], values: Mapping[str, str]) -> list[str]:
     """Return one message for each unknown, invalid or missing parameter of a WorkflowTemplate."""
-    name = template["metadata"]["name"]
+    name = name_of(template)
     parameters = {p["name"]: p for p in declared(template)}
     errors = []
     for key, value in values.items():
@@ -91,7 +92,7 @@ def scheduled(
     labels: Mapping[str, str] | None = None,
 ) -> dict[str, Any]:
     """Return the Workflow that a CronWorkflow would create, with `values` overriding its parameters."""
-    schedule_name = str(schedule["metadata"]["name"])
+    schedule_name = name_of(schedule)
     spec = dict(schedule["spec"]["workflowSpec"])
     if values:
         arguments = spec.get("arguments") or {}

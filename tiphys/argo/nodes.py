@@ -9,6 +9,7 @@ from steps.clients.kube import workflows
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import NOTIFY, OUT_OF_MEMORY, describe, failure_of, failures_of, is_generic
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, OVER, nodes_of, supplied_parameters, suspended_nodes
 from steps.core import timestamps
 
@@ -91,7 +92,7 @@ def working_steps(workflow: Object, steps: list[Row]) -> list[Row]:
         is_skipped = row.phase in ("Skipped", "Omitted")
         is_quiet = row.name in (NOTIFY, "onExit") and row.phase not in FAILED
         if not (is_group or is_skipped or is_quiet):
-            working.append(replace(row, depth=int(row.name != workflow["metadata"]["name"])))
+            working.append(replace(row, depth=int(row.name != name_of(workflow))))
     return working
 
 
@@ -99,7 +100,7 @@ def pod_name(workflow: Object, node: Object) -> str:
     """Return the name that Argo gives a node's pod, or "" if the node has no pod."""
     if node.get("type") != "Pod":
         return ""
-    name, identity = workflow["metadata"]["name"], str(node["id"])
+    name, identity = name_of(workflow), str(node["id"])
     name_format = Meta(workflow).annotations.get("workflows.argoproj.io/pod-name-format")
     if identity == name or name_format == "v1":
         return identity
@@ -198,16 +199,14 @@ def waits_for(workflow: Object) -> str:
         return ""
     inputs = {name: allowed for node in nodes.values() for name, allowed in supplied_parameters(node).items()}
     arguments = "".join(f" -p {name}={'|'.join(allowed) or '...'}" for name, allowed in inputs.items())
-    scope = f" -n {namespace}" if (namespace := workflow["metadata"].get("namespace")) else ""
-    return f"waits for input: tiphys resume {workflow['metadata']['name']}{scope}{arguments}"
+    scope = f" -n {namespace}" if (namespace := Meta(workflow).namespace) else ""
+    return f"waits for input: tiphys resume {name_of(workflow)}{scope}{arguments}"
 
 
 def step_name(workflow: Object, node: Object) -> str:
     """Return a node's display name, without its prefixes or the "(0)" of a first attempt."""
     name = str(node.get("displayName") or node.get("name") or node["id"])
-    return (
-        name.removeprefix(f"{workflow['metadata']['name']}.").removeprefix(workflows.MAY_ONLY_PLAN).removesuffix("(0)")
-    )
+    return name.removeprefix(f"{name_of(workflow)}.").removeprefix(workflows.MAY_ONLY_PLAN).removesuffix("(0)")
 
 
 def seconds_of(workflow: Object, now: datetime | None = None) -> float | None:

@@ -6,6 +6,7 @@ import click
 
 from steps.backups.binlogs.archive.layout import Archive, Extent
 from steps.clients.kube.errors import NotFound
+from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, query, session
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.mysql.tokens import Name
@@ -36,7 +37,7 @@ class LiveServer:
 
     def create_table(self, name: Name) -> tuple[str, GtidSet]:
         """Return a table's CREATE TABLE statement, and the server's `gtid_executed` just after it was read."""
-        clusters = {item["metadata"]["name"]: item for item in self._api.all("innodbclusters")}
+        clusters = {name_of(item): item for item in self._api.all("innodbclusters")}
         if self._cluster not in clusters:
             raise NotFound(f"the InnoDBCluster {self._cluster} no longer exists, so its password is unknown")
         credentials = root_login(self._api, Cluster(clusters[self._cluster]))

@@ -6,6 +6,7 @@ from datetime import datetime
 from functools import cached_property
 
 from steps.clients.kube.errors import ApiError, Forbidden
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.port_forward import LOOPBACK, forward
 from steps.clients.mysql.binlog.events import BinlogReader, Transaction
 from steps.clients.mysql.binlog.files import start_of_file
@@ -105,7 +106,7 @@ def online_members(api: UserClient, resource: Cluster) -> list[BinlogServer]:
     credentials, members, problems = forwarded_root_login(api, resource), [], []
     for pod in api.servers(resource.name):
         try:
-            members.append(BinlogServer(api, pod["metadata"]["name"], credentials))
+            members.append(BinlogServer(api, name_of(pod), credentials))
         except Forbidden:
             raise
         except StepError as error:

@@ -15,6 +15,7 @@ from typing import Any
 from eventsources.scopes import route_scopes
 from steps.backups import key_policy
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
 from steps.orchestration.notify.settings import NOTIFY_SECRET
 from tiphys.install import images, kustomize, parts, schema, shared_bus
 from tiphys.install.delegation import objects as delegation
@@ -51,7 +52,7 @@ def documents(base: Iterable[Object]) -> dict[str, Object]:
 
 
 def _path(folder: str, manifest: Object) -> str:
-    name = manifest["metadata"]["name"].replace("@TEAM@", "team").removesuffix(f"-{NAMESPACE}")
+    name = name_of(manifest).replace("@TEAM@", "team").removesuffix(f"-{NAMESPACE}")
     return f"{OBJECTS}/{folder}/{manifest['kind'].lower()}-{name}.yaml"
 
 

@@ -14,6 +14,8 @@ from urllib.parse import quote
 from steps.clients.kube.api import Object
 from steps.clients.kube.bodies import delete_options, without_empty
 from steps.clients.kube.errors import Conflict, Forbidden, NotFound
+from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.core import polling
 from tiphys.clients.user import Address, UserClient
 from tiphys.errors import Busy, ToolError
@@ -107,7 +109,7 @@ class ObjectClient(UserClient):
 
     def path_of(self, obj: Object) -> str:
         resource = self.resource(obj["apiVersion"], obj["kind"])
-        return resource.path(obj["metadata"].get("namespace") or self.namespace, obj["metadata"]["name"])
+        return resource.path(Meta(obj).namespace or self.namespace, name_of(obj))
 
     def find_object(self, obj: Object) -> Object | None:
         """Return the live version of an object, or None if it does not exist."""
@@ -130,7 +132,7 @@ class ObjectClient(UserClient):
     def create_object(self, obj: Object) -> bool:
         """Create an object. Return False if it already exists."""
         resource = self.resource(obj["apiVersion"], obj["kind"])
-        path = resource.path(obj["metadata"].get("namespace") or self.namespace)
+        path = resource.path(Meta(obj).namespace or self.namespace)
         try:
             self.call("POST", path, obj, query={"fieldManager": MANAGER})
         except Conflict:
@@ -161,7 +163,7 @@ class ObjectClient(UserClient):
 
 def display_name(obj: Object) -> str:
     """Return ``Kind/name`` for an object."""
-    return f"{obj['kind']}/{obj['metadata']['name']}"
+    return f"{obj['kind']}/{name_of(obj)}"
 
 
 def without_server_fields(obj: Object) -> Object:

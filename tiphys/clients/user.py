@@ -19,6 +19,7 @@ from steps.clients.kube.connection import READ_SECONDS, NoAnswer
 from steps.clients.kube.errors import ApiError, Conflict, Forbidden, NotFound, Unreachable
 from steps.clients.kube.kubeconfig import Kubeconfig, kubeconfig_files
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.cluster.model.client import Kube
 from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.cluster.model.people import SUBMITTED_BY
@@ -147,7 +148,7 @@ class UserClient(Kube):
                     f"no run {name} in namespace {self.namespace}, and you do not have permission to list runs"
                 ) from error
             recent = sorted(runs, key=lambda run: str(run["metadata"].get("creationTimestamp")))
-            names = [run["metadata"]["name"] for run in recent[-5:]]
+            names = [name_of(run) for run in recent[-5:]]
             hint = f"the newest are: {', '.join(names)}" if names else "it has no runs yet; see `tiphys submit --help`"
             raise NotFound(f"no run {name} in namespace {self.namespace}; {hint}") from error
 
@@ -156,7 +157,7 @@ class UserClient(Kube):
             return self.get("workflowtemplates", safe(name, "template"))
         except NotFound as error:
             templates = [template for template in self.all("workflowtemplates") if not is_internal(template)]
-            names = sorted(template["metadata"]["name"] for template in templates)
+            names = sorted(name_of(template) for template in templates)
             if not names:
                 raise NotFound(
                     f"Tiphys is not installed in namespace {self.namespace}; select its namespace with -n, or run "

@@ -11,6 +11,7 @@ import click
 lazy import yaml
 
 from steps.clients.kube.errors import ApiError, NotFound
+from steps.clients.kube.pods import name_of
 from steps.core.errors import StepError
 from tiphys.clients.user import UserClient
 from tiphys.commands.location import location_options
@@ -338,7 +339,7 @@ def _without_backups(cluster: UserClient, only: str | None, backed_up: set[str])
     """Return the hint for an empty list. It advises a backup only of a cluster that may exist."""
     known: set[str] = set()
     with suppress(StepError):
-        known = backed_up | {each["metadata"]["name"] for each in cluster.all("innodbclusters")}
+        known = backed_up | {name_of(each) for each in cluster.all("innodbclusters")}
     if only and known and only not in known:
         return f"There is no cluster {only}, and no backup of it. These are known: {', '.join(sorted(known))}."
     command = submit_command("backup", cluster.namespace, cluster=only or "...")

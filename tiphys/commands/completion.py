@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable
 
 import click
 
+from steps.clients.kube.pods import name_of
 from steps.core.errors import StepError
 from tiphys.clients.user import UserClient, address, is_internal
 lazy from tiphys.argo.rules import rules_by_parameter
@@ -24,11 +25,11 @@ def _completion(candidates: Callable[[UserClient, click.Context, str], Iterable[
 
 
 def _runbooks(cluster: UserClient, *_: object) -> list[str]:
-    return [each["metadata"]["name"] for each in cluster.all("workflowtemplates") if not is_internal(each)]
+    return [name_of(each) for each in cluster.all("workflowtemplates") if not is_internal(each)]
 
 
 def _clusters(cluster: UserClient, *_: object) -> list[str]:
-    return [each["metadata"]["name"] for each in cluster.all("innodbclusters")]
+    return [name_of(each) for each in cluster.all("innodbclusters")]
 
 
 def _parameters(cluster: UserClient, context: click.Context, typed: str) -> list[str]:

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import click
 
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import instance_labels
 from steps.core.errors import StepError
 from steps.core.terminal import unescaped
@@ -70,7 +71,7 @@ def import_command(
             key = upload_file(bucket, sql_text(file, bar.update), keyring)
         try:
             manifest = workflow(TEMPLATE, {**parameters, "file": key}, name=None, labels=labels)
-            run = cluster.create_workflow(manifest, False)["metadata"]["name"]
+            run = name_of(cluster.create_workflow(manifest, False))
         except StepError:
             bucket.delete(key)
             raise

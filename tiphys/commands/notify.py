@@ -4,6 +4,7 @@ import sys
 
 import click
 
+from steps.clients.kube.pods import name_of
 from tiphys.clients.user import UserClient
 from tiphys.commands.runs import cluster_options
 lazy from steps.clients.kube.workflows import instance_labels, is_over, outputs_of, phase_of
@@ -32,7 +33,7 @@ def test(cluster: UserClient, timeout: float) -> None:
     """
     labels = {TRIGGER_LABEL: "submit", **instance_labels(cluster.template(TEST_TEMPLATE))}
     run = cluster.create_workflow(workflow(TEST_TEMPLATE, {}, name=None, labels=labels))
-    name = run["metadata"]["name"]
+    name = name_of(run)
     click.echo(f"Sending from the run {name} ...", err=True)
     for _ in poll(timeout, interval=0.5):
         if is_over(run := cluster.workflow(name)):

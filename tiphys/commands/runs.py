@@ -17,6 +17,7 @@ import click
 from eventsources.scopes import SCOPES, route_scopes
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound, Unreachable
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import instance_labels, outputs_of
 from steps.core.errors import StepError
 from steps.core.polling import now, poll
@@ -449,10 +450,10 @@ def _check_parameters(
     """Validate the parameters, and return the template name, the parameter values and their validation rules."""
     values = _parse_parameters(pairs)
     if template is None:
-        names = sorted(item["metadata"]["name"] for item in cluster.all("workflowtemplates") if not is_internal(item))
+        names = sorted(name_of(item) for item in cluster.all("workflowtemplates") if not is_internal(item))
         raise ToolError(f"specify a runbook: {', '.join(names) or 'there are none'}. `tiphys runbooks` describes them")
     if schedule is not None:
-        template = str(schedule["metadata"]["name"])
+        template = name_of(schedule)
         definition = {"metadata": {"name": template}, "spec": _scheduled_spec(cluster, schedule)}
     else:
         definition = cluster.template(template)

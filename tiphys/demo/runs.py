@@ -12,6 +12,7 @@ from urllib3.exceptions import HTTPError
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound, Unreachable
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import OVER, outputs_of
 from steps.core.errors import StepError
 from steps.core.polling import poll
@@ -40,7 +41,7 @@ class Runs:
     def submit(self, template: str, values: dict[str, str]) -> dict[str, str]:
         """Run a template and return its outputs. Raise ToolError if the run fails."""
         manifest = workflow(template, values, name=None, labels={"tiphys.dev/trigger": "submit"})
-        run = self._wait(self._cluster.create_workflow(manifest)["metadata"]["name"])
+        run = self._wait(name_of(self._cluster.create_workflow(manifest)))
         if phase_of(run) != "Succeeded":
             raise self._failure(run)
         return outputs_of(run)
@@ -120,4 +121,4 @@ class Runs:
         messages.poll(run)
         causes = [messages.errors.get(row.id) or row.message for row in rows(run) if row.pod and row.phase in FAILED]
         cause = next(filter(None, causes), run["status"].get("message") or "it produced no report")
-        return ToolError(f"run {run['metadata']['name']} failed: {' '.join(cause.split())}")
+        return ToolError(f"run {name_of(run)} failed: {' '.join(cause.split())}")

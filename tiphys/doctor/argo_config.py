@@ -8,6 +8,7 @@ import yaml
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
+from steps.clients.kube.metadata import Meta
 from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.check_controllers import Controllers, watched_namespaces
 
@@ -34,7 +35,7 @@ class ArgoConfig:
 
     @property
     def namespace(self) -> str:
-        return str(self.workload["metadata"]["namespace"])
+        return Meta(self.workload).namespace
 
     @property
     def instance_id(self) -> str:
@@ -86,7 +87,7 @@ def _read(kube: ObjectClient, workload: Object, container: Object) -> ArgoConfig
     values: Object = {}
     problem = ""
     try:
-        values = parse(kube.within(workload["metadata"]["namespace"]).get("configmaps", name).get("data") or {})
+        values = parse(kube.within(Meta(workload).namespace).get("configmaps", name).get("data") or {})
     except Forbidden:
         problem = "you do not have permission to read it"
     except NotFound:

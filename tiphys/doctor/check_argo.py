@@ -12,6 +12,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.cluster.model.labels import BINLOGS_LABEL
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.model.standby_role import role_of
@@ -224,14 +225,14 @@ def bus_version(kube: ObjectClient, controllers: Controllers, objects: list[Obje
         }
         if supported and (missing := sorted(required - set(supported))):
             text = f"Argo Events does not support JetStream {', '.join(missing)}, so the event bus cannot start"
-            location = f"ConfigMap that {workload['metadata']['namespace']}/{workload['metadata']['name']} mounts"
+            location = f"ConfigMap that {Meta(workload).namespace}/{name_of(workload)} mounts"
             fix = (f"supported: {', '.join(supported)}", f"add the version to the {location}, key {_EVENTS_SETTINGS}")
             yield Finding(BUS_VERSION, ERROR, text, fix)
 
 
 def _bus_versions(kube: ObjectClient, workload: Object) -> list[str]:
     """Return the JetStream versions in a controller's settings, or an empty list if they cannot be read."""
-    namespace = workload["metadata"]["namespace"]
+    namespace = Meta(workload).namespace
     for volume in workload["spec"]["template"]["spec"].get("volumes") or []:
         if not (name := (volume.get("configMap") or {}).get("name")):
             continue

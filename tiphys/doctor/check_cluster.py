@@ -10,6 +10,7 @@ from steps.clients.kube.config_maps import config_map_data
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.kubectl import kubectl
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.clients.s3.settings import CONFIG_MAP
 from steps.cluster.model.spec.profiles import DEFAULT, PROFILES, parse_profile
 from steps.core.documents import lookup
@@ -60,12 +61,12 @@ def storage_class(kube: ObjectClient) -> Finding:
         listed = kube.objects_of(kube.resource("storage.k8s.io/v1", "StorageClass"))
     except Forbidden, UnknownKind:
         return Finding("storage-class", WARNING, "you do not have permission to list storage classes")
-    if finding := _class_of_default_profile(kube, [item["metadata"]["name"] for item in listed]):
+    if finding := _class_of_default_profile(kube, [name_of(item) for item in listed]):
         return finding
-    defaults = [item["metadata"]["name"] for item in listed if Meta(item).annotations.get(DEFAULT_CLASS) == "true"]
+    defaults = [name_of(item) for item in listed if Meta(item).annotations.get(DEFAULT_CLASS) == "true"]
     if defaults:
         return Finding("storage-class", OK, f"{', '.join(defaults)} is the default")
-    names = ", ".join(item["metadata"]["name"] for item in listed) or "none"
+    names = ", ".join(name_of(item) for item in listed) or "none"
     text = f"no default storage class, so MySQL's volumes cannot be provisioned (available: {names})"
     return Finding("storage-class", ERROR, text, fix)
 
@@ -152,7 +153,7 @@ def event_bus(kube: ObjectClient, *, is_shared: bool = False) -> Iterator[Findin
         yield Finding("event-bus", OK, "ready")
     if "nats" in (bus.get("spec") or {}):
         sensors = kube.readable("argoproj.io/v1alpha1", "Sensor", labels="app.kubernetes.io/part-of=tiphys")
-        if invalid := ", ".join(sensor["metadata"]["name"] for sensor in sensors if repeats_an_event(sensor)):
+        if invalid := ", ".join(name_of(sensor) for sensor in sensors if repeats_an_event(sensor)):
             text = f"the bus is NATS Streaming, on which these Sensors are invalid and start no runs: {invalid}"
             yield Finding("event-bus", WARNING, text, ("upgrade their installations to Tiphys 0.5.0 or later",))
     if kube.where.platform is None and not _survives_eviction(bus):

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from tiphys.clients.objects import ObjectClient
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
 from tiphys.install import upstream
@@ -50,7 +51,7 @@ def find_controllers(kube: ObjectClient, part: Upstream) -> Controllers:
 
     def rank(pair: tuple[Object, Object]) -> tuple[bool, int]:
         workload, container = pair
-        watched = watched_namespaces(container, workload["metadata"]["namespace"])
+        watched = watched_namespaces(container, Meta(workload).namespace)
         ignores_us = bool(watched) and kube.namespace not in watched
         return ignores_us, -_ready(workload)
 
@@ -138,7 +139,7 @@ def _controllers(part: Upstream, listed: list[Object]) -> Iterator[tuple[Object,
         containers = pod["spec"]["containers"]
         if matching := [container for container in containers if is_controller(part, container)]:
             yield workload, matching[0]
-        elif _is_labelled(part, labels, workload["metadata"]["name"]):
+        elif _is_labelled(part, labels, name_of(workload)):
             yield workload, containers[0]
 
 

@@ -69,9 +69,7 @@ def streams(kube: ObjectClient) -> Iterator[Finding]:
         return
     # Kubernetes timestamps have a fixed format, so they can be compared as strings.
     bus_started = min(str((bus.get("status") or {}).get("startTime") or "") for bus in buses)
-    older = sorted(
-        item["metadata"]["name"] for item in clients if (started := _running_since(item)) and started < bus_started
-    )
+    older = sorted(name_of(item) for item in clients if (started := _running_since(item)) and started < bus_started)
     if older:
         text = "the event bus restarted and lost its streams, so events do not start runs"
         command = f"kubectl -n {kube.namespace} delete pod {' '.join(older)}"

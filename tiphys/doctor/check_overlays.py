@@ -4,6 +4,8 @@ from collections.abc import Iterator
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
+from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from tiphys.clients.objects import ObjectClient, UnknownKind
 from tiphys.doctor.findings import ERROR, OK, WARNING, Finding
 from tiphys.install.pack import certificates
@@ -12,11 +14,11 @@ from tiphys.install.pack import certificates
 def check(kube: ObjectClient, objects: list[Object]) -> Iterator[Finding]:
     """Yield a finding for each requirement of the EventBus, TLS and Ingress objects."""
     for manifest in objects:
-        local = kube.within(manifest["metadata"].get("namespace", ""))
+        local = kube.within(Meta(manifest).namespace)
         if manifest["kind"] == "EventBus" and (replicas := manifest["spec"]["jetstream"].get("replicas", 1)) > 1:
             yield _nodes(kube, int(replicas))
         for name in sorted(certificates(manifest)):
-            yield from _certificate(local, name, f"the webhook's pods, {manifest['metadata']['name']}", ERROR)
+            yield from _certificate(local, name, f"the webhook's pods, {name_of(manifest)}", ERROR)
         if manifest["kind"] == "Ingress":
             yield from _ingress(local, manifest)
 
@@ -41,7 +43,7 @@ def _ingress(kube: ObjectClient, ingress: Object) -> Iterator[Finding]:
     except Forbidden, UnknownKind:
         yield Finding("ingress-class", WARNING, f"you do not have permission to check for ingress class {class_name}")
         return
-    names = sorted(item["metadata"]["name"] for item in listed)
+    names = sorted(name_of(item) for item in listed)
     if class_name in names:
         yield Finding("ingress-class", OK, class_name)
     else:

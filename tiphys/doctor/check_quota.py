@@ -8,6 +8,7 @@ import yaml
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
+from steps.clients.kube.pods import name_of
 from steps.core.errors import StepError
 from tiphys.clients.objects import ObjectClient
 from tiphys.doctor import check_step_image
@@ -33,7 +34,7 @@ def check(kube: ObjectClient, objects: list[Object]) -> Iterator[Finding]:
     root, names = f"/api/v1/namespaces/{kube.namespace}", []
     for plural in ("resourcequotas", "limitranges"):
         with suppress(Forbidden, NotFound):
-            names += [item["metadata"]["name"] for item in kube.call("GET", f"{root}/{plural}").get("items") or []]
+            names += [name_of(item) for item in kube.call("GET", f"{root}/{plural}").get("items") or []]
     image = check_step_image.of(objects)
     if not names or image is None:
         return
@@ -63,7 +64,7 @@ def check(kube: ObjectClient, objects: list[Object]) -> Iterator[Finding]:
 def _pod_sizes(objects: list[Object], namespace: str) -> Iterator[tuple[str, Object]]:
     """Yield the owner of each pod, and its containers' resources by list and name, as Argo would create them."""
     for manifest in objects:
-        owner, spec = f"{manifest['kind']} {manifest['metadata']['name']}", manifest.get("spec") or {}
+        owner, spec = f"{manifest['kind']} {name_of(manifest)}", manifest.get("spec") or {}
         if manifest["metadata"].get("namespace", namespace) != namespace:
             continue
         if manifest["kind"] == "WorkflowTemplate":

@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from tiphys.clients.objects import ObjectClient, UnknownKind
 from tiphys.doctor.findings import ERROR, OK, Finding
 from tiphys.install.plan import THREADS
@@ -29,7 +30,7 @@ class Right(NamedTuple):
 def of_objects(kube: ObjectClient, objects: Iterable[Object]) -> set[Right]:
     """Return the permissions needed to apply, prune and delete `objects`."""
     rights = {Right(verb, "", "secrets", kube.namespace) for verb in VERBS}
-    places = {(item["apiVersion"], item["kind"], item["metadata"].get("namespace", "")) for item in objects}
+    places = {(item["apiVersion"], item["kind"], Meta(item).namespace) for item in objects}
     for version, kind, namespace in sorted(places):
         try:
             resource = kube.resource(version, kind)

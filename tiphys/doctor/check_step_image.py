@@ -8,6 +8,7 @@ from importlib.metadata import version
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.core.errors import StepError
 from steps.core.polling import poll
 from steps.core.template_version import VARIABLE
@@ -54,7 +55,7 @@ class StepImage:
 def of(objects: list[Object]) -> StepImage | None:
     """Return the step image of the WorkflowTemplate `reap-once` or `backup`, or None if neither is in `objects`."""
     for manifest in objects:
-        if manifest["kind"] != "WorkflowTemplate" or manifest["metadata"]["name"] not in ("backup", "reap-once"):
+        if manifest["kind"] != "WorkflowTemplate" or name_of(manifest) not in ("backup", "reap-once"):
             continue
         for template in manifest["spec"].get("templates") or []:
             if container := template.get("container"):

@@ -11,6 +11,7 @@ from steps.backups.key_policy import SECRET
 from steps.backups.status.keys import needed_keys
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.port_forward import LOOPBACK, forward
 from steps.clients.mysql.connection import SERVER_PORT, session
 from steps.cluster.model.client import CLUSTER_LABEL
@@ -112,11 +113,11 @@ def _accounts(upgrade: _Upgrade) -> Iterator[Finding]:
     kube = upgrade.kube
     roles = kube.objects_of(kube.resource("rbac.authorization.k8s.io/v1", "Role"))
     bindings = kube.objects_of(kube.resource("rbac.authorization.k8s.io/v1", "RoleBinding"))
-    forwarding = {role["metadata"]["name"] for role in roles if any(map(_allows_forward, role.get("rules") or []))}
+    forwarding = {name_of(role) for role in roles if any(map(_allows_forward, role.get("rules") or []))}
     granting = [binding for binding in bindings if binding["roleRef"]["name"] in forwarding]
     covered = {subject["name"] for binding in granting for subject in binding.get("subjects") or []}
     if any(map(ownership.is_tiphys, roles)):
-        covered |= {item["metadata"]["name"] for item in upgrade.objects if item["kind"] == "ServiceAccount"}
+        covered |= {name_of(item) for item in upgrade.objects if item["kind"] == "ServiceAccount"}
     used = {template["spec"].get("serviceAccountName") for template in upgrade.found.templates}
     if lacking := sorted(filter(None, used - covered)):
         text = (
@@ -137,7 +138,7 @@ def _servers(upgrade: _Upgrade) -> Iterator[Finding]:
     """Log in to each running server, and verify it as the new steps will."""
     for cluster in upgrade.clusters():
         pods = upgrade.kube.all("pods", f"{CLUSTER_LABEL}={cluster.name},component=mysqld")
-        for name in (pod["metadata"]["name"] for pod in pods if pod["status"].get("phase") == "Running"):
+        for name in (name_of(pod) for pod in pods if pod["status"].get("phase") == "Running"):
             try:
                 root = forwarded_root_login(upgrade.kube, cluster)
                 with forward(upgrade.kube, name, SERVER_PORT) as port, session(LOOPBACK, port, root, timeout=10):

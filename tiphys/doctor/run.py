@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from tiphys.clients.objects import ObjectClient
 from tiphys.doctor import (
     argo_config,
@@ -41,7 +42,7 @@ def examine(kube: ObjectClient, objects: list[Object], s3: S3 | None, *, rights:
     if rights:
         yield check_rights.check(kube, objects)
     sources = [manifest for manifest in objects if manifest["kind"] == "EventSource"]
-    events = kube.within(sources[0]["metadata"].get("namespace", "") if sources else "")
+    events = kube.within(Meta(sources[0]).namespace if sources else "")
     needed = [part for part in upstream.ALL if sources or part is not upstream.EVENTS]
     controllers = {part.check_prefix: check_controllers.find_controllers(kube, part) for part in needed}
     workflows = controllers[upstream.WORKFLOWS.check_prefix]

@@ -8,6 +8,7 @@ from steps.backups.status.keys import UsableKeys
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.clients.s3.settings import Settings
 from steps.cluster.model.client import CLUSTERS
 from steps.cluster.model.labels import SCRATCH_LABEL
@@ -56,7 +57,7 @@ def find_namespaces(cluster: UserClient) -> tuple[dict[str, list[Object] | None]
     found: dict[str, list[Object]] = {}
     try:
         for item in _list_everywhere(cluster, f"{cluster.resources[CLUSTERS]}/{CLUSTERS}"):
-            found.setdefault(item["metadata"]["namespace"], []).append(item)
+            found.setdefault(Meta(item).namespace, []).append(item)
     except (Forbidden, Busy) as error:
         names = _all_names(cluster)
         note = f"Only namespace {cluster.namespace} is shown: {error}"
@@ -65,7 +66,7 @@ def find_namespaces(cluster: UserClient) -> tuple[dict[str, list[Object] | None]
         declaring = _list_everywhere(cluster, "/api/v1/configmaps", fieldSelector=f"metadata.name={CONFIG_MAP}")
     except (Forbidden, Busy) as error:
         return dict(found), [f"Declared clusters in namespaces without any InnoDBCluster are not shown: {error}"]
-    return {**{item["metadata"]["namespace"]: [] for item in declaring}, **found}, []
+    return {**{Meta(item).namespace: [] for item in declaring}, **found}, []
 
 
 def read_namespace(cluster: UserClient, name: str, known: Sequence[Object] | None, endpoint: str | None) -> Namespace:
@@ -117,6 +118,6 @@ def _list_everywhere(cluster: UserClient, path: str, **query: str) -> list[Objec
 
 def _all_names(cluster: UserClient) -> list[str]:
     try:
-        return [item["metadata"]["name"] for item in _list_everywhere(cluster, "/api/v1/namespaces")]
+        return [name_of(item) for item in _list_everywhere(cluster, "/api/v1/namespaces")]
     except Forbidden, Busy:
         return []

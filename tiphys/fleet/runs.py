@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import CRON_LABEL
 from steps.cluster.health.finding import CRITICAL, OK, SEVERITIES, UNKNOWN, WARNING
 from steps.core.timestamps import require_time
@@ -38,13 +39,13 @@ def health_of(cluster: Object, runs: Sequence[Object], now: datetime, may_read_b
     meta = cluster["metadata"]
     created = require_time(meta["creationTimestamp"])
     checks = [
-        Result(health, at, run["metadata"]["name"])
+        Result(health, at, name_of(run))
         for run, at, outputs in _finished(runs, _CHECKS)
         for name, _, health in (pair.partition("=") for pair in outputs.get("clusters", "").split())
         if name == meta["name"] and health in SEVERITIES and at >= created
     ]
     repairs = [
-        Result(outputs["health"], at, run["metadata"]["name"])
+        Result(outputs["health"], at, name_of(run))
         for run, at, outputs in _finished(runs, ["auto-repair"])
         if _parameters(run["spec"].get("arguments")).get("cluster") == meta["name"]
         if outputs.get("health") in SEVERITIES and at >= created
@@ -93,7 +94,7 @@ def last_metrics(cluster: Object, runs: Sequence[Object]) -> tuple[datetime, Obj
 def last_drill(cluster: str, runs: Sequence[Object]) -> Result | None:
     """Return the cluster's newest drill that has a verdict. This excludes dry runs and drills that refused to start."""
     drills = [
-        (at, outputs["verdict"], str(run["metadata"]["name"]))
+        (at, outputs["verdict"], name_of(run))
         for run, at, outputs in _finished(runs, _DRILLS)
         if outputs.get("verdict") and _parameters(run["spec"].get("arguments")).get("cluster") == cluster
     ]

@@ -82,7 +82,7 @@ def survey(
                 return [clusters.submit(_unreadable, name, namespace.clusters)]
             if namespace.declarations.error and not namespace.clusters:
                 return [clusters.submit(_unreadable, name, namespace.declarations.problem(""))]
-            existing = {str(item["metadata"]["name"]): item for item in namespace.clusters}
+            existing = {name_of(item): item for item in namespace.clusters}
             mirrors = _read_mirrors(namespace, buckets)
             return [
                 clusters.submit(_row, namespace, each, existing.get(each), buckets, now, mirrors)

@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict
+from steps.clients.kube.metadata import Meta
 from steps.core.errors import StepError
 from tiphys.clients.objects import ObjectClient, display_name
 from tiphys.errors import ToolError
@@ -50,7 +51,7 @@ def execute(kube: ObjectClient, plan: Plan, remembered: dict[str, str], *, force
     # Delete our Secrets from any namespace that the installation no longer uses.
     # A later uninstall would miss leftover Secrets, because it searches only the ApplySet's current namespaces.
     for secret in members(kube, {("", "Secret")}, old_namespaces - namespaces):
-        if secret["metadata"]["namespace"] != kube.namespace:
+        if Meta(secret).namespace != kube.namespace:
             kube.delete_object(secret)
             report(DELETE, display_name(secret))
     write_parent(kube, kube.find_object(applyset.parent(kube.namespace, (), {})), kinds, remembered, namespaces)

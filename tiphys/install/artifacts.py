@@ -9,6 +9,7 @@ from collections.abc import Iterable
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from workflows.building.overrides import ARTIFACTS_LABEL
 
 CONFIG_MAP = "tiphys-artifacts"
@@ -37,7 +38,7 @@ def run_undo_without_s3(objects: Iterable[Object]) -> None:
     namespace's default repository, which may belong to someone else.
     """
     for manifest in objects:
-        if (manifest["kind"], manifest["metadata"]["name"]) == ("WorkflowTemplate", UNDO):
+        if (manifest["kind"], name_of(manifest)) == ("WorkflowTemplate", UNDO):
             del manifest["spec"]["artifactRepositoryRef"]
             for template in manifest["spec"]["templates"]:
                 if container := template.get("container"):

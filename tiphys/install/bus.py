@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import quantity
 from steps.core import polling
 from tiphys.clients.objects import ObjectClient, display_name
@@ -61,7 +62,7 @@ def keep_stream_config(kube: ObjectClient, objects: list[Object]) -> None:
     The validating webhook of Argo Events rejects any change of that field (pkg/webhook/validator/eventbus.go).
     """
     for wanted in (each for each in objects if each["kind"] == "EventBus"):
-        live = existing.find(kube, ARGO, "EventBus", wanted["metadata"]["name"])
+        live = existing.find(kube, ARGO, "EventBus", name_of(wanted))
         if live is None or not _has_limit(live) or _replicas(live) != _replicas(wanted):
             continue
         if not _volume_differs(kube, live, _requested_volume(wanted)):
@@ -81,7 +82,7 @@ def find_replacement(kube: ObjectClient, plan: Plan) -> Replacement | None:
         same_pods = same_replicas and not _volume_differs(kube, change.before, _requested_volume(change.after))
         if same_pods and _has_limit(change.before) >= _has_limit(change.after):
             continue
-        name = change.wanted["metadata"]["name"]
+        name = name_of(change.wanted)
         connected = [
             client
             for kind in _POD_LABELS
@@ -126,7 +127,7 @@ def restart_bus(kube: ObjectClient, replacement: Replacement, *, seconds: float,
         # Clients create their streams only at startup. Restart them even if the wait was interrupted, because the
         # next install would find nothing left to do.
         for client in replacement.users:
-            selector = f"{_POD_LABELS[client['kind']]}={client['metadata']['name']}"
+            selector = f"{_POD_LABELS[client['kind']]}={name_of(client)}"
             for pod in kube.objects_of(kube.resource("v1", "Pod"), selector):
                 kube.delete_object(pod)
             report("restarted", display_name(client))
@@ -166,7 +167,7 @@ def _without_volumes(kube: ObjectClient, name: str) -> Object | None:
 
 def _volume_differs(kube: ObjectClient, bus: Object, volume: Volume | None) -> bool:
     """Return whether the bus's current volume differs from `volume`. None means no persistent volume."""
-    path = kube.resource("apps/v1", "StatefulSet").path(kube.namespace, f"eventbus-{bus['metadata']['name']}-js")
+    path = kube.resource("apps/v1", "StatefulSet").path(kube.namespace, f"eventbus-{name_of(bus)}-js")
     try:
         templates = kube.call("GET", path)["spec"].get("volumeClaimTemplates") or []
     except NotFound:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from urllib.parse import urlsplit
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.s3.settings import SECRET as S3_SECRET
 from steps.clients.s3.settings import Settings
 from tiphys.clients.objects import ObjectClient, display_name
@@ -115,7 +116,7 @@ def generated_secrets(objects: list[Object]) -> list[Object]:
     """Return a Secret with a new value for each token and signing secret that the EventSources refer to."""
     generated = {}
     for source in (item for item in objects if item["kind"] == "EventSource"):
-        namespace = source["metadata"]["namespace"]
+        namespace = Meta(source).namespace
         for section, field_name in (("webhook", "authSecret"), ("github", "webhookSecret")):
             for route in (source["spec"].get(section) or {}).values():
                 if reference := route.get(field_name):

@@ -4,6 +4,8 @@ from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
+from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.clients.s3.settings import CONFIG_MAP as SETTINGS
 from tiphys.clients.objects import ObjectClient, UnknownKind
 from tiphys.install import applyset, artifacts, images, instance, node_permissions, ownership
@@ -28,7 +30,7 @@ class Existing:
     def is_installed(self) -> bool:
         # Detect an installation by its built-in template `backup`, and not by the Tiphys label.
         # Custom runbooks also have the Tiphys label, and they remain after an uninstall.
-        return self.parent is not None or any(item["metadata"]["name"] == "backup" for item in self.templates)
+        return self.parent is not None or any(name_of(item) == "backup" for item in self.templates)
 
     @property
     def templates(self) -> list[Object]:
@@ -37,7 +39,7 @@ class Existing:
     @property
     def step_repository(self) -> str:
         """The repository of the image that backups run, or "" if Tiphys is not installed."""
-        specs = [item["spec"] for item in self.templates if item["metadata"]["name"] == "backup"]
+        specs = [item["spec"] for item in self.templates if name_of(item) == "backup"]
         steps = [step for spec in specs for step in spec.get("templates") or [] if "container" in step]
         return images.repository_of(steps[0]["container"]["image"]) if steps else ""
 
@@ -73,8 +75,7 @@ def is_first(kube: ObjectClient, grant: node_permissions.Grant) -> bool:
     except Forbidden:
         return False
     return not any(
-        item["metadata"]["name"] == SETTINGS and item["metadata"]["namespace"] != kube.namespace
-        for item in listed.get("items") or []
+        name_of(item) == SETTINGS and Meta(item).namespace != kube.namespace for item in listed.get("items") or []
     )
 
 

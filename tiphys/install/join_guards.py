@@ -4,6 +4,7 @@ from contextlib import suppress
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import OVER, phase_of
 from steps.cluster.model.policy.declaration import JOIN_GUARD
@@ -56,5 +57,5 @@ def _removal(template: Object, cluster: str) -> Object:
     del run["metadata"]["name"]
     owner = {"apiVersion": run["apiVersion"], "kind": "WorkflowTemplate", "name": GUARD}
     # The run is deleted with its template, also if it has not ended.
-    run["metadata"] |= {"generateName": f"{GUARD}-", "ownerReferences": [{**owner, "uid": template["metadata"]["uid"]}]}
+    run["metadata"] |= {"generateName": f"{GUARD}-", "ownerReferences": [{**owner, "uid": Meta(template).uid}]}
     return run

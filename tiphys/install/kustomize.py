@@ -14,6 +14,7 @@ import yaml
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from tiphys.merge_patch import merge
 
 KUSTOMIZATION = "kustomization.yaml"
@@ -118,7 +119,7 @@ def _moved(objects: list[Object], namespace: str) -> list[Object]:
 def key_of(obj: Object) -> tuple[str, str, str]:
     """Return the group, kind and name, which identify an object within an installation."""
     version = str(obj["apiVersion"])
-    return version.rpartition("/")[0], str(obj["kind"]), str(obj["metadata"]["name"])
+    return version.rpartition("/")[0], str(obj["kind"]), name_of(obj)
 
 
 def _copy[T](value: T) -> T:
@@ -158,13 +159,13 @@ def _apply(objects: list[Object], patch: Object, folder: Path) -> None:
             f"{folder / KUSTOMIZATION}: {problem}; only `path` and a target with `kind` and `name` are supported"
         )
     for document in _read(folder / patch["path"]):
-        if target and (document["kind"], document["metadata"]["name"]) != (target["kind"], target["name"]):
+        if target and (document["kind"], name_of(document)) != (target["kind"], target["name"]):
             raise KustomizeError(
                 f"{folder / patch['path']} patches a different object than its target, {target['name']}"
             )
         matches = [index for index, manifest in enumerate(objects) if key_of(manifest) == key_of(document)]
         if not matches and not target:
-            name = f"{document['kind']} {document['metadata']['name']}"
+            name = f"{document['kind']} {name_of(document)}"
             raise KustomizeError(f"{folder}: a patch refers to {name}, which does not exist")
         for index in matches:
             objects[index] = merge(objects[index], document)

@@ -6,6 +6,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL, DRILLS_LABEL, GAME_DAY_LABEL, SCRATCH_LABEL
 from steps.cluster.model.policy.declared import CONFIG_MAP as DECLARED
 from steps.orchestration.incidents.targets import INCIDENTS_LABEL
@@ -53,8 +54,8 @@ def webhook(objects: list[Object], options: InstallOptions, example: str, *, is_
         route = next((item for item in routes.values() if item["endpoint"].endswith("/check-cluster")), None)
         if route is None:
             continue
-        namespace = source["metadata"]["namespace"]
-        service = f"{source['metadata']['name']}-eventsource-svc"
+        namespace = Meta(source).namespace
+        service = f"{name_of(source)}-eventsource-svc"
         if any(item["authSecret"] != route["authSecret"] for item in routes.values()):
             yield "\nThe webhook's tokens have scopes. To read the token for check-cluster:"
         else:
@@ -75,7 +76,7 @@ def webhook(objects: list[Object], options: InstallOptions, example: str, *, is_
     if GITHUB in options.overlays:
         for secret in credentials.generated_secrets(objects):
             if "secret" in secret["data"]:
-                name = secret["metadata"]["name"]
+                name = name_of(secret)
                 yield f"  (The secret for {options.repository} is in Secret {name}, key `secret`; see docs/webhook.md)"
 
 
@@ -87,7 +88,7 @@ def find_clusters(kube: ObjectClient) -> Clusters | None:
         return None
     clusters = {}
     for cluster in listed:
-        name = cluster["metadata"]["name"]
+        name = name_of(cluster)
         labels = Meta(cluster).labels
         if SCRATCH_LABEL not in labels:
             clusters[name] = [feature for feature, (label, value) in _FEATURES.items() if labels.get(label) == value]

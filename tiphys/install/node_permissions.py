@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
+from steps.clients.kube.pods import name_of
 from tiphys.clients.objects import ObjectClient
 from tiphys.install import ownership, parts
 
@@ -37,7 +38,7 @@ class Grant:
     @property
     def has_plain_names(self) -> bool:
         """Whether the ClusterRoles and bindings have their default names, without a namespace suffix."""
-        return any(item["metadata"]["name"] in _NAMES for item in self.objects)
+        return any(name_of(item) in _NAMES for item in self.objects)
 
     @property
     def helm_release(self) -> str:
@@ -51,10 +52,10 @@ def find(kube: ObjectClient) -> Grant:
         roles = kube.objects_of(kube.resource(f"{RBAC}/v1", "ClusterRole"), selector)
     except Forbidden:
         return Grant(is_visible=False)
-    plain = [binding for binding in bindings if binding["metadata"]["name"] in _NAMES]
-    own = {binding["metadata"]["name"] for binding in plain if _namespaces(binding) == {kube.namespace}}
+    plain = [binding for binding in bindings if name_of(binding) in _NAMES]
+    own = {name_of(binding) for binding in plain if _namespaces(binding) == {kube.namespace}}
     names = own | {parts.suffixed(name, kube.namespace) for name in _NAMES}
-    objects = [item for item in (*bindings, *roles) if item["metadata"]["name"] in names]
+    objects = [item for item in (*bindings, *roles) if name_of(item) in names]
     return Grant(objects, names_taken=len(own) < len(plain))
 
 

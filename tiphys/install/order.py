@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from steps.clients.kube.pods import name_of
 from tiphys.install import parts
 
 _DELEGATE_ROLE = "Role of a delegate"
@@ -45,4 +46,4 @@ def rank_of(obj: dict[str, Any]) -> int:
 
 def sort_key(obj: dict[str, Any]) -> tuple[int, str]:
     """Return a sort key that puts objects in the order in which their kinds are applied, and then by name."""
-    return rank_of(obj), str(obj["metadata"]["name"])
+    return rank_of(obj), name_of(obj)

@@ -2,6 +2,7 @@
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from tiphys.clients.objects import ObjectClient, display_name
 from tiphys.errors import ToolError
 from tiphys.install import applyset
@@ -51,7 +52,7 @@ def other_users(kube: ObjectClient, bus: Object) -> list[str]:
     return [
         display_name(client)
         for client in clients
-        if ((client.get("spec") or {}).get("eventBusName") or "default") == bus["metadata"]["name"]
+        if ((client.get("spec") or {}).get("eventBusName") or "default") == name_of(bus)
         and not applyset.is_member(client, kube.namespace)
     ]
 

@@ -12,6 +12,7 @@ import tiphys
 from eventsources.scopes import separate_tokens
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from tiphys.clients.objects import ObjectClient
 from tiphys.errors import ToolError
 from tiphys.install import applyset, artifacts, images, instance, kustomize, parts, pod_values
@@ -184,7 +185,7 @@ def load(options: InstallOptions, namespace: str) -> Pack:  # noqa: C901
             _set_address(manifest, options)
             if has_tls:
                 manifest["metadata"]["annotations"] |= _TO_TLS[manifest["spec"]["ingressClassName"]]
-        if manifest["kind"] in ("EventSource", "Sensor") and manifest["metadata"]["name"].partition("-")[0] == GITHUB:
+        if manifest["kind"] in ("EventSource", "Sensor") and name_of(manifest).partition("-")[0] == GITHUB:
             _set_repository(manifest, options.repository)
         if manifest["kind"] == "NetworkPolicy" and options.s3_port:
             _open_port(manifest, options.s3_port)
@@ -221,7 +222,7 @@ def _gateway(options: InstallOptions, namespace: str) -> list[Object]:
     claim, account, service, deployment, policy = kustomize.in_namespace(gateway_objects(), namespace)
     pod, volume = deployment["spec"]["template"]["spec"], options.volume
     pod["containers"][0]["image"] = volume.get("image", pod["containers"][0]["image"])
-    pod["volumes"][0]["persistentVolumeClaim"]["claimName"] = volume.get("existingClaim", claim["metadata"]["name"])
+    pod["volumes"][0]["persistentVolumeClaim"]["claimName"] = volume.get("existingClaim", name_of(claim))
     claim["spec"]["resources"]["requests"]["storage"] = volume.get("size")
     policies = [policy] if {"network-policies", "production"} & set(options.overlays) else []
     return [*([claim] if "size" in volume else []), account, service, deployment, *policies]
@@ -230,7 +231,7 @@ def _gateway(options: InstallOptions, namespace: str) -> list[Object]:
 def _is_selected(manifest: Object, options: InstallOptions) -> bool:
     # If the installation uses an existing event bus, omit the Tiphys EventBus.
     # Also omit the NetworkPolicy and PodDisruptionBudget `tiphys-eventbus`, which would select the existing bus's pods.
-    if not options.own_bus and (manifest["kind"] == "EventBus" or manifest["metadata"]["name"] == "tiphys-eventbus"):
+    if not options.own_bus and (manifest["kind"] == "EventBus" or name_of(manifest) == "tiphys-eventbus"):
         return False
     optional = {
         parts.EVENTS: options.events,

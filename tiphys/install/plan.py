@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, Forbidden, NotFound
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.clients.s3.settings import CONFIG_MAP as SETTINGS
 from steps.core.errors import StepError
 from tiphys.clients.objects import MANAGER, ObjectClient, display_name
@@ -229,7 +230,7 @@ def _with_kill_switch(desired: Object, live: Object | None) -> tuple[Object, tup
 
     Return the updated ConfigMap and a description of the copied value.
     """
-    if live is None or (desired["kind"], desired["metadata"]["name"]) != ("ConfigMap", SETTINGS):
+    if live is None or (desired["kind"], name_of(desired)) != ("ConfigMap", SETTINGS):
         return desired, ()
     value = (live.get("data") or {}).get("drills", "on")
     if value == "on":

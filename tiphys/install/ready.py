@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.core.polling import now, poll
 from tiphys.clients.objects import ObjectClient, display_name
 
@@ -50,7 +51,7 @@ def watch(
         }
         if report:
             report(waiting, len(watched))
-        current = {pod["metadata"]["name"]: _restarts(pod) for group in pods.values() for pod in group}
+        current = {name_of(pod): _restarts(pod) for group in pods.values() for pod in group}
         if waiting or current != restarts:
             stable_since = now()
         restarts = current
@@ -96,12 +97,12 @@ def failed_steps(kube: ObjectClient) -> set[str]:
         pods = kube.all("pods", "app.kubernetes.io/part-of=tiphys,workflows.argoproj.io/workflow")
     except Forbidden:
         return set()
-    return {pod["metadata"]["name"] for pod in pods if (pod.get("status") or {}).get("phase") == "Failed"}
+    return {name_of(pod) for pod in pods if (pod.get("status") or {}).get("phase") == "Failed"}
 
 
 def _pods(kube: ObjectClient, manifest: Object) -> list[Object]:
     """Return the pods of an Argo Events object, excluding terminating and evicted pods."""
-    selector = f"{_POD_LABELS[manifest['kind']]}={manifest['metadata']['name']}"
+    selector = f"{_POD_LABELS[manifest['kind']]}={name_of(manifest)}"
     try:
         pods = kube.objects_of(kube.resource("v1", "Pod"), selector, manifest["metadata"].get("namespace"))
     except Forbidden:
@@ -122,7 +123,7 @@ def _describe_pods(pods: list[Object]) -> str:
         for container in (pod.get("status") or {}).get("containerStatuses") or [{}]:
             if not container.get("ready"):
                 reasons = [state.get("reason") for state in (container.get("state") or {}).values()]
-                return f"pod {pod['metadata']['name']}: {next(filter(None, reasons), 'not ready')}"
+                return f"pod {name_of(pod)}: {next(filter(None, reasons), 'not ready')}"
     return ""
 
 

@@ -8,6 +8,7 @@ Sensor. The chart cannot always read the bus, so this does not depend on its typ
 import copy
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
 
 _TRIGGER = "rejected"
 _LABEL = "sensor-name"
@@ -15,10 +16,10 @@ _LABEL = "sensor-name"
 
 def separate_rejections(objects: list[Object]) -> list[Object]:
     """Return the objects with a Sensor NAME-rejected for each Sensor that stores rejected events."""
-    split = {item["metadata"]["name"] for item in objects if item["kind"] == "Sensor" and _rejecting_trigger(item)}
+    split = {name_of(item) for item in objects if item["kind"] == "Sensor" and _rejecting_trigger(item)}
     result = []
     for item in objects:
-        if item["kind"] == "Sensor" and item["metadata"]["name"] in split:
+        if item["kind"] == "Sensor" and name_of(item) in split:
             result += _split(item)
         elif item["kind"] == "NetworkPolicy":
             result.append(_with_new_pods(item, split))

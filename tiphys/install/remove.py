@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import CRON_LABEL
 from steps.core import polling
 from steps.core.runbook import is_endless
@@ -118,7 +119,7 @@ def all_objects(kube: ObjectClient) -> list[str]:
             except NotFound, Forbidden:
                 continue
             for item in listed:
-                is_default = (item["kind"], item["metadata"]["name"]) in _DEFAULT_OBJECTS
+                is_default = (item["kind"], name_of(item)) in _DEFAULT_OBJECTS
                 if not is_default and not Meta(item).owners:
                     names.add(display_name(item))
     return sorted(names)
@@ -126,7 +127,7 @@ def all_objects(kube: ObjectClient) -> list[str]:
 
 def blocking_work(kube: ObjectClient) -> list[str]:
     """Return the reasons not to uninstall yet: active runs, and drill changes that have not been undone."""
-    lines = [f"run {run['metadata']['name']} has not ended" for run in _active_runs(kube) if not _is_permanent(run)]
+    lines = [f"run {name_of(run)} has not ended" for run in _active_runs(kube) if not _is_permanent(run)]
     with contextlib.suppress(NotFound):
         journal = kube.config_map(JOURNAL_CONFIGMAP)
         lines += [
@@ -141,7 +142,7 @@ def blocking_drains(kube: ObjectClient) -> list[str]:
 
     The possible reasons are active drains, and drill changes that the `reap` runbook has not undone yet.
     """
-    active = {run["metadata"]["name"]: _template(run) for run in _active_runs(kube)}
+    active = {name_of(run): _template(run) for run in _active_runs(kube)}
     lines = [f"run {name} has not ended" for name, template in active.items() if template == "node-drain-drill"]
     with contextlib.suppress(NotFound):
         abandoned = sorted(set(kube.config_map(JOURNAL_CONFIGMAP)) - set(active))
@@ -160,7 +161,7 @@ def _active_runs(kube: ObjectClient) -> list[Object]:
         templates = kube.objects_of(kube.resource("argoproj.io/v1alpha1", "WorkflowTemplate"))
     except NotFound, UnknownKind:
         return []
-    others = {template["metadata"]["name"] for template in templates if not _uses_tiphys(template)}
+    others = {name_of(template) for template in templates if not _uses_tiphys(template)}
 
     def is_unrelated(run: Object) -> bool:
         reference = run["spec"].get("workflowTemplateRef") or {}
@@ -245,11 +246,11 @@ def dependants(kube: ObjectClient, deleted: list[Object]) -> list[Object]:
         for version, kind in _DEPENDANT_KINDS:
             listed += kube.readable(version, kind, namespace=namespace)
     owners = {item["metadata"].get("uid") for item in deleted}
-    buses = {item["metadata"]["name"] for item in deleted if item["kind"] == "EventBus"}
+    buses = {name_of(item) for item in deleted if item["kind"] == "EventBus"}
     owned: dict[str, Object] = {}
     while True:
         newly_owned = {
-            item["metadata"]["uid"]: item
+            Meta(item).uid: item
             for item in listed
             if owners & {ref["uid"] for ref in Meta(item).owners}
             or (

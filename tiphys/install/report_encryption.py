@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 import yaml
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
 from steps.clients.s3.settings import SECRET
 from steps.core.documents import lookup
 from tiphys.clients.objects import MANAGER, ObjectClient
@@ -70,7 +71,7 @@ def _is_unedited(live: Object) -> bool:
 
 def _as_applied(live: Object) -> Object:
     """Return a live repository without the fields that others have added."""
-    is_own = live["metadata"]["name"] == artifacts.CONFIG_MAP
+    is_own = name_of(live) == artifacts.CONFIG_MAP
     _, config = credentials.s3_objects(credentials.S3(""), own_repository=is_own)
     return config | {"data": {artifacts.KEY: live["data"][artifacts.KEY]}}
 

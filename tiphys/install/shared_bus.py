@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
 from tiphys.errors import ToolError
 from tiphys.install import parts
 from tiphys.install.rejections import separate_rejections
@@ -75,7 +76,7 @@ def move_to_shared_bus(objects: list[Object], namespace: str, events_namespace: 
     for manifest in separate_rejections(objects):
         if parts.part_of(manifest) != parts.EVENTS:
             result.append(manifest)
-        elif not _belongs_to_bus(manifest) and manifest["metadata"]["name"] not in _CALENDAR:
+        elif not _belongs_to_bus(manifest) and name_of(manifest) not in _CALENDAR:
             result.append(_move(copy.deepcopy(manifest), namespace, events_namespace))
     return result
 

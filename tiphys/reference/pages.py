@@ -9,6 +9,7 @@ import click
 import yaml
 
 from eventsources.triggerable import NARROWED, TARGETS, withheld
+from steps.clients.kube.pods import name_of
 from steps.cluster.model.labels import INTERNAL_LABEL
 from steps.core.log import events
 from steps.core.outputs import INTERNAL_PREFIX
@@ -135,7 +136,7 @@ fields. `tiphys logs NAME` shows them in readable form. Alert on `"level": "erro
 
 def runbooks_page(manifests: Iterable[dict[str, Any]]) -> str:
     """Return the index of the runbooks and the schedules in Markdown."""
-    by_name = sorted(manifests, key=lambda manifest: str(manifest["metadata"]["name"]))
+    by_name = sorted(manifests, key=lambda manifest: name_of(manifest))
     templates = [manifest for manifest in by_name if manifest["kind"] == "WorkflowTemplate"]
     parts = [
         _MARK + _HEAD,
@@ -158,7 +159,7 @@ def reference_pages(manifests: list[dict[str, Any]]) -> dict[str, str]:
     commands = "\n".join(_command_sections(click.Context(cli, info_name="tiphys", terminal_width=88)))
     return {
         PAGE: runbooks_page(manifests),
-        **{f"{RUNBOOK_PAGES}/{each['metadata']['name']}.md": runbook_page(each) for each in templates},
+        **{f"{RUNBOOK_PAGES}/{name_of(each)}.md": runbook_page(each) for each in templates},
         "../../docs/log-events.md": _MARK + _LOG + rows,
         "../../docs/cli.md": f"{_MARK}{_COMMANDS_HEAD}\n{commands}",
     }
@@ -178,7 +179,7 @@ def _command_sections(context: click.Context) -> Iterator[str]:
 
 def settings_page(objects: Iterable[dict[str, Any]]) -> str:
     """Return the reference of settings in Markdown. The installed values of a ConfigMap are taken from `objects`."""
-    config_maps = {item["metadata"]["name"]: item.get("data", {}) for item in objects if item["kind"] == "ConfigMap"}
+    config_maps = {name_of(item): item.get("data", {}) for item in objects if item["kind"] == "ConfigMap"}
     lines = [_SETTINGS_HEAD]
     for section in yaml.safe_load(files("tiphys.reference").joinpath("settings.yaml").read_text()):
         lines += [section["heading"], ""]
@@ -230,7 +231,7 @@ def _lists(templates: list[dict[str, Any]]) -> str:
     """Return the lists of runbooks to which other pages link, instead of repeating them."""
     rows: dict[str, list[str]] = {}
     for manifest in filter(_listed, templates):
-        runbook = declarations()[manifest["metadata"]["name"]]
+        runbook = declarations()[name_of(manifest)]
         defaults = {p["name"]: p.get("value") for p in manifest["spec"]["arguments"]["parameters"]}
         outputs = [p for t in manifest["spec"]["templates"] for p in t.get("outputs", {}).get("parameters", [])]
         properties = {
@@ -250,7 +251,7 @@ def _lists(templates: list[dict[str, Any]]) -> str:
 
 
 def _index_entry(manifest: dict[str, Any]) -> str:
-    name = manifest["metadata"]["name"]
+    name = name_of(manifest)
     summary = _cell(manifest["metadata"]["annotations"]["workflows.argoproj.io/description"])
     return f"## {name}\n\n{summary} See its [parameters and outputs](runbooks/{name}.md).\n"
 
@@ -258,7 +259,7 @@ def _index_entry(manifest: dict[str, Any]) -> str:
 def runbook_page(manifest: dict[str, Any]) -> str:
     """Return the description, the flow, the parameters and the outputs of one template in Markdown."""
     spec = manifest["spec"]
-    lines = [f"{_MARK}# {manifest['metadata']['name']}", "", about(manifest), ""]
+    lines = [f"{_MARK}# {name_of(manifest)}", "", about(manifest), ""]
     if (runbook := _listed(manifest)) and runbook.webhook is None:
         lines += ["Webhooks, GitHub and alerts cannot start this runbook.", ""]
     if runbook:
@@ -266,7 +267,7 @@ def runbook_page(manifest: dict[str, Any]) -> str:
     if parameters := spec.get("arguments", {}).get("parameters", []):
         lines += ["| parameter | default | meaning |", "| --- | --- | --- |"]
         closed = withheld(manifest)
-        narrowed = NARROWED.get(manifest["metadata"]["name"], {})
+        narrowed = NARROWED.get(name_of(manifest), {})
         for p in parameters:
             webhook_note = " Cannot be set through a webhook." if p["name"] in closed else ""
             if p["name"] in TARGETS and "value" in p:
@@ -305,4 +306,4 @@ def _meaning(parameter: dict[str, Any]) -> str:
 def _schedule(manifest: dict[str, Any]) -> str:
     spec = manifest["spec"]
     when = ", ".join(f"`{schedule}`" for schedule in spec["schedules"])
-    return f"| `{manifest['metadata']['name']}` | {when} {spec.get('timezone', '')} | {_cell(about(manifest))} |"
+    return f"| `{name_of(manifest)}` | {when} {spec.get('timezone', '')} | {_cell(about(manifest))} |"

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
 from steps.clients.s3.settings import VARIABLES
 
 _S3_VARIABLES = {each.name for each in VARIABLES}
@@ -50,9 +51,7 @@ class Right:
 def rights_of(account: str, objects: Iterable[Object]) -> list[Right]:
     """Return a ServiceAccount's permissions. A permission appears once for each role that grants it."""
     manifests = list(objects)
-    roles = {
-        (item["kind"], item["metadata"]["name"]): item for item in manifests if item["kind"] in ("Role", "ClusterRole")
-    }
+    roles = {(item["kind"], name_of(item)): item for item in manifests if item["kind"] in ("Role", "ClusterRole")}
     rights = set()
     for binding in manifests:
         subjects = binding.get("subjects") or []
@@ -82,7 +81,7 @@ def users(account: str, objects: Iterable[Object]) -> list[str]:
         runs_pods = manifest["kind"] in ("WorkflowTemplate", "CronWorkflow", "EventSource", "Sensor")
         if runs_pods and account in set(_accounts(manifest["spec"])):
             prefix = f"{manifest['kind']} " if manifest["kind"] in ("EventSource", "Sensor") else ""
-            names.add(f"{prefix}`{manifest['metadata']['name']}`")
+            names.add(f"{prefix}`{name_of(manifest)}`")
     return sorted(names)
 
 
@@ -106,7 +105,7 @@ def rights_page(objects: Iterable[Object], overlays: Mapping[str, int]) -> str:
         overlays: The number of objects that each overlay builds, by overlay name.
     """
     manifests = list(objects)
-    accounts = sorted(manifest["metadata"]["name"] for manifest in manifests if manifest["kind"] == "ServiceAccount")
+    accounts = sorted(name_of(manifest) for manifest in manifests if manifest["kind"] == "ServiceAccount")
     kinds = Counter(manifest["kind"] for manifest in manifests)
     rows = [_row(account, rights_of(account, manifests)) for account in accounts]
     kind_rows = [f"| {kind} | {count} |" for kind, count in sorted(kinds.items(), key=lambda each: (-each[1], each[0]))]

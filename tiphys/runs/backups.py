@@ -13,6 +13,7 @@ from steps.backups.dump_format.manifest import Manifest
 from steps.backups.physical.stored import Recording
 from steps.backups.pruning.candidates import candidates_of
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectUnreadable
 from steps.cluster.model.resource import Cluster
@@ -39,7 +40,7 @@ def decisions(
         read: The runs that are currently reading each backup, by backup name.
         bucket: The catalog's bucket, from which adoptions and remembered rules are read.
     """
-    by_name = {str(item["metadata"]["name"]): Cluster(item) for item in clusters}
+    by_name = {name_of(item): Cluster(item) for item in clusters}
     decided: dict[str, Decision] = {}
     for cluster, backup_namespace in sorted({(item.cluster, item.namespace) for item in catalog.backups}):
         rules = read_rules(by_name.get(cluster) if backup_namespace == namespace else None, {})

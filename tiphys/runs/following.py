@@ -19,6 +19,7 @@ from rich.tree import Tree
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound, Unreachable
 from steps.clients.kube.failures import NOTIFY, next_of
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import OVER, outputs_of
 from steps.core import advice
 from steps.core.polling import poll
@@ -155,7 +156,7 @@ def _failed_steps(steps: list[Row]) -> list[Row]:
 def _headline(workflow: Object, steps: list[Row]) -> str:
     """Return the run's message or, if the run failed, the messages of its failed steps."""
     if phase_of(workflow) in FAILED:
-        name = workflow["metadata"]["name"]
+        name = name_of(workflow)
         if failed := _failed_steps(steps):
             # Omit the step's name if it equals the run's name, as it does in a single-step run.
             return "; ".join(f"{'' if row.name == name else f'{row.name}: '}{row.message}" for row in failed)
@@ -200,7 +201,7 @@ def tree(
     verbose: bool,
 ) -> Tree:
     """Return a tree with each step's icon, name, duration and message, and each running step's latest log message."""
-    name, line_width = workflow["metadata"]["name"], max(width - 1, 20)
+    name, line_width = name_of(workflow), max(width - 1, 20)
     steps = _rows_with_messages(workflow, messages)
     message = _headline(workflow, steps)
     if not verbose:
@@ -251,7 +252,7 @@ class ChangeLines:
 
     def show(self, workflow: Object, step_messages: StepMessages) -> None:
         """Print the changes since the last call, each with the time at which it happened."""
-        name = workflow["metadata"]["name"]
+        name = name_of(workflow)
         all_steps = _rows_with_messages(workflow, step_messages.errors)
         status = workflow.get("status") or {}
         at = parse_time(status.get("finishedAt")) or parse_time(status.get("startedAt"))

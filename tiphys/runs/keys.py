@@ -7,6 +7,8 @@ from contextlib import suppress
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound, Unreachable
+from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import arguments_of, template_of
 from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.core.polling import poll
@@ -50,7 +52,7 @@ def require_same_request(run: Object, template: str, values: Mapping[str, str], 
     if differences:
         raise ToolError(
             f"this request started nothing, because its key belongs to another one: in the run "
-            f"{run['metadata']['name']}, {'; '.join(differences)}. Send it again with a new --key"
+            f"{name_of(run)}, {'; '.join(differences)}. Send it again with a new --key"
         )
 
 
@@ -60,10 +62,10 @@ def require_one_request(cluster: UserClient, run: Object, seconds: float) -> Non
     Args:
         seconds: Time to wait for the dead letter of such a request, if a request with a key can have started the run.
     """
-    name, undelivered = run["metadata"]["name"], f"tiphys undelivered -n {cluster.namespace}"
+    name, undelivered = name_of(run), f"tiphys undelivered -n {cluster.namespace}"
     if not name.startswith(f"{template_of(run)}-"):
         return
-    may_have_key = (run["metadata"].get("labels") or {}).get(TRIGGER_LABEL) in ("webhook", "github")
+    may_have_key = (Meta(run).labels).get(TRIGGER_LABEL) in ("webhook", "github")
     try:
         for _ in poll(seconds if may_have_key else 0.0, interval=1):
             if letter := other_request(cluster, run):

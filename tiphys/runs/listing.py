@@ -8,6 +8,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import CRON_LABEL, OVER, outputs_of
 from steps.cluster.model.origin import describe_person, trigger_of
 from steps.cluster.model.people import people_of
@@ -28,8 +29,8 @@ _VERBATIM = ("|", "    ", "#")
 def template_rows(templates: Sequence[Object]) -> list[dict[str, str]]:
     """Return the name and purpose of each template, sorted by name. Internal templates are omitted."""
     shown = [template for template in templates if not is_internal(template)]
-    shown.sort(key=lambda template: str(template["metadata"]["name"]))
-    return [{"name": template["metadata"]["name"], "about": purpose(template)} for template in shown]
+    shown.sort(key=lambda template: name_of(template))
+    return [{"name": name_of(template), "about": purpose(template)} for template in shown]
 
 
 def purpose(template: Object) -> str:
@@ -55,7 +56,7 @@ def parameter_rows(template: Object) -> list[dict[str, Any]]:
 
 def template_page(template: Object) -> list[str]:
     """Return the lines that `tiphys templates NAME` prints: the description, parameters and an example command."""
-    name = template["metadata"]["name"]
+    name = name_of(template)
     parameters = parameter_rows(template)
     lines = [*in_width(text), ""] if (text := about(template)) else []
     lines.append("Parameters:" if parameters else "It has no parameters.")
@@ -108,11 +109,11 @@ def run_rows(
     for run in ordered[:limit]:
         created = parse_time(run["metadata"].get("creationTimestamp"))
         action = waits_for(run)
-        cause = waits.get(run["metadata"]["name"]) or cause_of(run)
+        cause = waits.get(name_of(run)) or cause_of(run)
         people = people_of(run)
         rows.append(
             {
-                "name": run["metadata"]["name"],
+                "name": name_of(run),
                 "template": _template_of(run),
                 "phase": "Suspended" if action else phase_of(run),
                 "age": compact_duration((now - created).total_seconds()) if created else "",

@@ -9,6 +9,7 @@ import click
 
 from steps.backups.sealed_report import SEALED, open_files
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import nodes_of
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_objects
@@ -67,7 +68,7 @@ def fetch(cluster: UserClient, workflow: Object, folder: Path, endpoint: str | N
     Raises:
         ToolError: The run has no report, the download failed, or a file cannot be written.
     """
-    name = workflow["metadata"]["name"]
+    name = name_of(workflow)
     report_artifacts = artifacts(workflow)
     if not report_artifacts:
         phase = phase_of(workflow)

@@ -8,6 +8,7 @@ from rich.text import Text
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.failures import failures_of, next_of
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.workflows import nodes_of, outputs_of
 from steps.core import advice
 from steps.core.errors import BadParameters, Refused
@@ -46,7 +47,7 @@ def next_lines(workflow: Object, *, verbose: bool = True) -> list[Text]:
         if _exit_codes(workflow) == {BadParameters.exit_code}:
             entries = [each for each in entries if each.runbook != "check-cluster"]
         entries = [_shortened(each) for each in entries if each.runbook or not each.generic]
-    lines = advice.lines(entries, workflow["metadata"].get("namespace", "")) if entries else []
+    lines = advice.lines(entries, Meta(workflow).namespace) if entries else []
     return [Text("Next:", "bold"), *map(Text, lines)] if lines else []
 
 

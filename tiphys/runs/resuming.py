@@ -7,6 +7,7 @@ from collections.abc import Mapping
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.retry import TRIES, retry_or_raise_conflict
 from steps.clients.kube.workflows import has_not_started, is_over, phase_of, resume_patch
 from steps.cluster.model.people import APPROVED_BY
@@ -63,7 +64,7 @@ def stop(cluster: UserClient, name: str, shutdown: str) -> str:
         if spec.get("suspend"):
             patch["spec"]["suspend"] = None
         if has_not_started(run):
-            patch["metadata"] = {"resourceVersion": run["metadata"]["resourceVersion"]}
+            patch["metadata"] = {"resourceVersion": Meta(run).resource_version}
         cluster.patch_workflow(name, patch)
         return str(patch["spec"]["shutdown"])
 

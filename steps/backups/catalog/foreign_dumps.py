@@ -14,6 +14,7 @@ from steps.backups.dump_format.layout import DONE, INSTANCE
 from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.dump_format.source import S3Source
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import Kube
@@ -130,7 +131,7 @@ def _location_of_mysqlbackup(kube: Kube, bucket: Bucket, name: str) -> tuple[str
     """Return the bucket name and key prefix of a MySQLBackup's dump."""
     obj = kube.find(PLURAL, name) if name else None
     if obj is None:
-        known = ", ".join(str(item["metadata"]["name"]) for item in kube.all(PLURAL)) or "none"
+        known = ", ".join(name_of(item) for item in kube.all(PLURAL)) or "none"
         raise BadParameters(f"Namespace {kube.namespace} has no MySQLBackup {name!r}. Existing MySQLBackups: {known}.")
     status = MySQLBackupStatus.of(obj)
     if status.status != "Completed":
@@ -162,7 +163,7 @@ def _profile(kube: Kube, obj: Object) -> Object:
     profiles = {each.get("name"): each for each in cluster.spec.get("backupProfiles") or []}
     if (name := spec.get("backupProfileName")) not in profiles:
         raise StepError(
-            f"MySQLBackup {obj['metadata']['name']} refers to the profile {name!r} of InnoDBCluster "
+            f"MySQLBackup {name_of(obj)} refers to the profile {name!r} of InnoDBCluster "
             f"{spec.get('clusterName')}, which no longer exists. Specify the dump's location with "
             "backup=s3://BUCKET/FOLDER/."
         )

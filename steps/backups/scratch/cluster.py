@@ -31,6 +31,7 @@ from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.owner import owner_of
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.option_file import merge_settings
@@ -116,7 +117,7 @@ def verify_scratch(namespace: str, workflow: str, order: Path) -> VerifyScratchO
 def start_scratch(kube: Kube, request: VerificationRequest, workflow: str) -> ScratchTimes:
     """Create the scratch cluster if needed, wait until its servers are ONLINE, and turn off their event schedulers."""
     cluster = create_or_resume(kube, request, workflow)
-    requested = str(cluster["metadata"]["annotations"][REQUESTED])
+    requested = str(Meta(cluster).annotations[REQUESTED])
     credentials = root_credentials(kube, cluster)
     startup = StartupWatch(kube, request.scratch)
 
@@ -301,7 +302,7 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
             raise Temporary(f"{len(pods)} pods of scratch cluster {name} have not stopped in {timeout:.0f} s")
     claims = [claim for claim in kube.all("persistentvolumeclaims") if _belongs(claim, name)]
     for claim in claims:
-        _delete(kube, "persistentvolumeclaims", str(claim["metadata"]["name"]))
+        _delete(kube, "persistentvolumeclaims", name_of(claim))
     secret = kube.find("secrets", secret_name(name))
     if secret is not None and Meta(secret).labels.get(LABEL) == workflow:
         _delete(kube, "secrets", secret_name(name))
@@ -324,7 +325,7 @@ def _remove_finalizer(kube: Kube, name: str) -> None:
 
 def _belongs(claim: Object, cluster: str) -> bool:
     names = {claim_name(cluster, ordinal) for ordinal in range(MOST_SERVERS)}
-    return is_claim_of(claim, cluster) and claim["metadata"]["name"] in names
+    return is_claim_of(claim, cluster) and name_of(claim) in names
 
 
 def _delete(kube: Kube, resource: str, name: str) -> None:

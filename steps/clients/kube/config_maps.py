@@ -3,6 +3,7 @@
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from steps.clients.kube.pods import name_of
 from steps.core.errors import BadParameters
 
 NOT_TEXT = "it is under binaryData, where kubectl puts a file that is not UTF-8"
@@ -39,5 +40,5 @@ def config_map_data(config_map: Mapping[str, Any] | None, needed: Collection[str
     data: dict[str, str] = config_map.get("data") or {}
     binary = [key for key in config_map.get("binaryData") or {} if needed is None or key in needed]
     if binary:
-        raise BinaryKeys(config_map["metadata"]["name"], sorted(binary), data)
+        raise BinaryKeys(name_of(config_map), sorted(binary), data)
     return data

@@ -10,6 +10,7 @@ from dataclasses import asdict, dataclass, replace
 
 from steps.clients.kube.api import KubeApi, Object
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.core.errors import Refused
 from steps.core.log import log
@@ -123,14 +124,14 @@ def release(kube: KubeApi, name: str, workflow: str) -> str:
 
 def cordons_of_namespace(kube: KubeApi) -> list[tuple[str, Cordon]]:
     """Return the name and annotation of each node that was cordoned by a workflow in this client's namespace."""
-    notes = [(str(node["metadata"]["name"]), read(node)) for node in kube.all("nodes")]
+    notes = [(name_of(node), read(node)) for node in kube.all("nodes")]
     return [(name, note) for name, note in notes if note is not None and note.namespace == kube.namespace]
 
 
 def _write(kube: KubeApi, node: Object, note: str | None, *, cordoned: bool) -> None:
     kube.patch(
         "nodes",
-        str(node["metadata"]["name"]),
+        name_of(node),
         {"metadata": {"annotations": {ANNOTATION: note}}, "spec": {"unschedulable": True if cordoned else None}},
-        resource_version=str(node["metadata"]["resourceVersion"]),
+        resource_version=Meta(node).resource_version,
     )

@@ -11,7 +11,7 @@ from typing import Any
 from steps.clients.kube.api import Object
 from steps.clients.kube.cordon import is_cordoned
 from steps.clients.kube.metadata import Meta
-from steps.clients.kube.pods import has_condition
+from steps.clients.kube.pods import has_condition, name_of
 
 BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
 CORDON_TAINT = "node.kubernetes.io/unschedulable"
@@ -39,12 +39,12 @@ class Volumes:
     @classmethod
     def of(cls, claims: Sequence[Object], volumes: Sequence[Object]) -> Volumes:
         bound = {
-            (str(item["metadata"].get("namespace")), str(item["metadata"]["name"])): str(
+            (str(item["metadata"].get("namespace")), name_of(item)): str(
                 (item.get("spec") or {}).get("volumeName") or ""
             )
             for item in claims
         }
-        return cls(bound, {str(item["metadata"]["name"]): item for item in volumes})
+        return cls(bound, {name_of(item): item for item in volumes})
 
     def claims_of(self, pod: Object) -> list[tuple[str, Object]]:
         """Return the claim name and the volume for each bound claim of a pod."""
@@ -71,7 +71,7 @@ def unreachable_claims(pod: Object, nodes: Sequence[Object], volumes: Volumes) -
 
 def schedulable_nodes(pod: Object, nodes: Sequence[Object], volumes: Volumes) -> list[str]:
     """Return the names of the nodes on which the pod can be scheduled, given its constraints and its volumes."""
-    return [str(node["metadata"]["name"]) for node in nodes if _can_schedule(pod, node, volumes)]
+    return [name_of(node) for node in nodes if _can_schedule(pod, node, volumes)]
 
 
 def is_schedulable(node: Object) -> bool:
@@ -105,7 +105,7 @@ def _node_selector_matches(selector: Object | None, node: Object) -> bool:
     if not selector:
         return True
     labels = Meta(node).labels
-    name = {"metadata.name": str(node["metadata"]["name"])}
+    name = {"metadata.name": name_of(node)}
     for term in selector.get("nodeSelectorTerms") or []:
         expressions, fields = term.get("matchExpressions") or [], term.get("matchFields") or []
         if not expressions and not fields:

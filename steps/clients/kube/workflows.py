@@ -12,6 +12,7 @@ lazy import zstandard
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.core.errors import BadParameters
 from steps.core.outputs import INTERNAL_PREFIX
 from steps.core.timestamps import format_time
@@ -58,7 +59,7 @@ def phase_of(workflow: Object) -> str:
     """
     status = workflow.get("status") or {}
     if status.get("phase") == "Succeeded" and (workflow.get("spec") or {}).get("shutdown") == "Terminate":
-        root = nodes_of(workflow).get(workflow["metadata"]["name"]) or {}
+        root = nodes_of(workflow).get(name_of(workflow)) or {}
         if root.get("phase") in FAILED:
             return "Failed"
     return str(status.get("phase") or "")
@@ -166,7 +167,7 @@ def resume_patch(workflow: Object, values: Mapping[str, str]) -> Object:
         BadParameters: The run is not suspended, or a value is unknown, not allowed or missing.
     """
     suspended = suspended_nodes(workflow)
-    name = workflow["metadata"]["name"]
+    name = name_of(workflow)
     spec, status = workflow.get("spec") or {}, workflow.get("status") or {}
     if is_over(workflow):
         raise BadParameters(f"run {name} has already finished with phase {phase_of(workflow)} and cannot be resumed")

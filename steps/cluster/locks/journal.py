@@ -8,6 +8,7 @@ import json
 from dataclasses import dataclass, replace
 from typing import Any
 
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.retry import retry_on_conflict
 from steps.cluster.locks.record import ClusterLock, from_values
 from steps.cluster.model.client import Kube
@@ -79,9 +80,7 @@ def _change(kube: Kube, workflow: str, text: str | None) -> bool:
             return False
         if (config_map.get("data") or {}).get(workflow) != text:
             patch: dict[str, Any] = {"data": {workflow: text}}
-            kube.patch(
-                "configmaps", JOURNAL_CONFIGMAP, patch, resource_version=str(config_map["metadata"]["resourceVersion"])
-            )
+            kube.patch("configmaps", JOURNAL_CONFIGMAP, patch, resource_version=Meta(config_map).resource_version)
         return True
 
     return retry_on_conflict(change, f"ConfigMap {JOURNAL_CONFIGMAP} could not be written")

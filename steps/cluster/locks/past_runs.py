@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.kube.workflows import phase_of
 from steps.cluster.locks import cluster_lock
@@ -81,9 +82,9 @@ def _read(cluster: Cluster) -> dict[str, PastRun]:
 
 def _uid_of(kube: Kube, workflow: str) -> str:
     run = kube.find("workflows", workflow) if os.environ.get("TIPHYS_WORKFLOW") else None
-    return str(run["metadata"]["uid"]) if run else ""
+    return Meta(run).uid if run else ""
 
 
 def _can_start_again(kube: Kube, uid: str, workflow: str) -> bool:
     run = kube.find("workflows", workflow)
-    return run is not None and run["metadata"]["uid"] == uid and phase_of(run) != "Succeeded"
+    return run is not None and Meta(run).uid == uid and phase_of(run) != "Succeeded"

@@ -16,6 +16,7 @@ lazy import mysql.connector
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import address_of, is_ready, name_of
 from steps.clients.kube.port_forward import LOOPBACK, forward
 from steps.clients.mysql.connection import (
@@ -178,7 +179,7 @@ class PodCertificates:
         return [pod for pod in pods if _component(pod) in _PORTS and address_of(pod)]
 
     def _was_read(self, pod: Object) -> bool:
-        return pod["metadata"]["uid"] in self._known.pods
+        return Meta(pod).uid in self._known.pods
 
     def _read(self, pod: Object) -> None:
         """Add a pod's certificate to the known ones. Raise Forbidden if the step may not forward ports."""
@@ -192,7 +193,7 @@ class PodCertificates:
                 problem = error
             else:
                 self._known.fingerprints.add(peer.fingerprint)
-                self._known.pods.add(pod["metadata"]["uid"])
+                self._known.pods.add(Meta(pod).uid)
                 return
         if is_too_many_connections(problem):
             raise problem
@@ -226,4 +227,4 @@ class PodCertificates:
 
 
 def _component(pod: Object) -> str:
-    return str(pod["metadata"]["labels"].get("component"))
+    return str(Meta(pod).labels.get("component"))

@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import NamedTuple
 
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import has_ended
 from steps.clients.kube.workflows import WORKFLOW_LABEL
 from steps.clients.mysql.connection import (
@@ -114,7 +115,7 @@ def _step_sessions(connection: Connection, cluster_uid: str) -> list[_StepSessio
 def _without_pod(kube: Kube, sessions: list[_StepSession]) -> list[_StepSession]:
     """List the pods after the sessions were read. In the other order, a step that has just started would seem dead."""
     pods = kube.all("pods", WORKFLOW_LABEL) if sessions else []
-    live = {pod["metadata"]["uid"] for pod in pods if not has_ended(pod)}
+    live = {Meta(pod).uid for pod in pods if not has_ended(pod)}
     return [each for each in sessions if each.pod_uid not in live]
 
 

@@ -2,6 +2,8 @@
 
 from dataclasses import dataclass, field
 
+from steps.clients.kube.metadata import Meta
+from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.password_hash import is_supported, matches
 from steps.cluster.model.application_account import (
@@ -62,8 +64,8 @@ def read_logins(cluster: ClusterHandle, connection: Connection) -> list[Applicat
         names = dict.fromkeys([account.secret, default_secret(cluster.name, user), unique])
         candidates = (cluster.kube.find("secrets", name) for name in names if name and not OBJECT_NAME.problem(name))
         secret = next((each for each in candidates if each and is_secret_of(each, cluster.name, user)), None)
-        if secret and UNFINISHED not in secret["metadata"]["annotations"]:
-            name = secret["metadata"]["name"]
+        if secret and UNFINISHED not in Meta(secret).annotations:
+            name = name_of(secret)
             logins.append(ApplicationLogin(user, name, account, cluster.kube.secret(name).get("password", "")))
         elif user in marked and not secret:
             logins.append(ApplicationLogin(user, "", account))

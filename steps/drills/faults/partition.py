@@ -12,6 +12,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, Forbidden, NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.owner import owner_of
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.scheduling import selector_matches
@@ -96,7 +97,7 @@ class Partition(Fault):
         try:
             context.cluster.kube.create("networkpolicies", manifest)
         except Conflict:  # Reuse the NetworkPolicy that an earlier attempt of this drill created.
-            context.cluster.kube.get("networkpolicies", manifest["metadata"]["name"])
+            context.cluster.kube.get("networkpolicies", name_of(manifest))
         for _ in poll(ENFORCEMENT_TIMEOUT, interval=0.1):
             if self._interrupted.is_set():
                 break
@@ -104,7 +105,7 @@ class Partition(Fault):
                 return f"{target.pod} ({target.initial_pod.address}:{SERVER_PORT}) accepts no new connections"
         raise StepError(
             f"{target.pod} ({target.initial_pod.address}:{SERVER_PORT}) still accepts connections despite "
-            f"NetworkPolicy {manifest['metadata']['name']}; check that the cluster's network plugin enforces policies"
+            f"NetworkPolicy {name_of(manifest)}; check that the cluster's network plugin enforces policies"
         )
 
     def interrupt(self) -> None:
@@ -198,7 +199,7 @@ def policies_of_run(kube: Kube, run: str) -> list[str]:
     if not run:
         return []
     items = kube.all("networkpolicies", f"{DRILL_LABEL}={run}")
-    return [name_of(item) for item in items if item["metadata"]["labels"].get(DRILL_LABEL) == run]
+    return [name_of(item) for item in items if Meta(item).labels.get(DRILL_LABEL) == run]
 
 
 def remove(kube: Kube, run: str) -> list[str]:

@@ -154,7 +154,7 @@ def _save(kube: Kube, key: str, incident: Incident) -> None:
     others = [name for name in records if name != key and name.partition("_")[0] in clusters]
     kept = sorted(others, key=lambda name: records[name].latest, reverse=True)[: MAX_RECORDS - 1]
     data = {**dict.fromkeys(set(records) - set(kept)), key: incident.stored()}
-    kube.patch("configmaps", INCIDENTS, {"data": data}, resource_version=config_map["metadata"]["resourceVersion"])
+    kube.patch("configmaps", INCIDENTS, {"data": data}, resource_version=Meta(config_map).resource_version)
 
 
 def _digest(value: object) -> str:

@@ -8,6 +8,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
+from steps.clients.kube.pods import name_of
 from steps.cluster.health.finding import CRITICAL, OK, SEVERITIES, UNKNOWN, WARNING, Finding, health
 from steps.cluster.state.facts.values import Server
 from steps.core.report import page
@@ -158,9 +159,7 @@ def tiles(examined: Sequence[CheckedCluster], missing: Missing = ()) -> list[Til
 def rows(one: CheckedCluster) -> list[dict[str, str]]:
     """Return one table row for each server of a cluster."""
     topology, volumes = one.inspection.facts.topology, {volume.pod: volume for volume in one.inspection.volumes}
-    nodes = {
-        pod["metadata"]["name"]: str(pod["spec"].get("nodeName") or "") for pod in one.inspection.placement.servers
-    }
+    nodes = {name_of(pod): str(pod["spec"].get("nodeName") or "") for pod in one.inspection.placement.servers}
     lines = []
     for server in one.inspection.servers:
         member, volume = topology.member_in_pod(server.pod), volumes.get(server.pod)

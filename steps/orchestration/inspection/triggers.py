@@ -8,6 +8,7 @@ a network path to it, and the check also works on a shared bus.
 import time
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.kube.workflows import WORKFLOW_LABEL
 from steps.cluster.health.finding import CRITICAL, WARNING, Finding
@@ -72,7 +73,7 @@ def _probe(kube: Kube, pod: str, sensors: list[Object]) -> list[str]:
 def _stopped_sources(kube: Kube, sensors: list[Object]) -> list[str]:
     """Return the EventSources that have no ready pod. The probe itself passes through only one of them."""
     pods = kube.all("pods", "eventsource-name")
-    ready = {pod["metadata"]["labels"]["eventsource-name"] for pod in pods if is_ready(pod)}
+    ready = {Meta(pod).labels["eventsource-name"] for pod in pods if is_ready(pod)}
     needed = {item["eventSourceName"] for sensor in sensors for item in sensor["spec"]["dependencies"]}
     # The local platform runs EventSources without pods.
     return sorted(needed - ready) if pods else []

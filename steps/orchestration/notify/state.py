@@ -10,6 +10,7 @@ from dataclasses import asdict, dataclass, field
 from datetime import datetime, timedelta
 
 from steps.clients.kube.errors import Conflict
+from steps.clients.kube.metadata import Meta
 from steps.cluster.model.client import Kube
 from steps.core import polling
 from steps.core.errors import BadParameters, Temporary
@@ -129,7 +130,7 @@ def update[T](kube: Kube, now: datetime, change: Callable[[State], T]) -> T:
         dropped = state.trim(now)
         try:
             if (text := state.dump()) != stored:
-                version = config_map["metadata"]["resourceVersion"]
+                version = Meta(config_map).resource_version
                 kube.patch("configmaps", STATE_CONFIGMAP, {"data": {KEY: text}}, resource_version=version)
         except Conflict:
             continue

@@ -116,7 +116,7 @@ def weekly_workflow(template: Object, cluster: Cluster, day: str) -> Object | No
     Raises:
         BadParameters: The annotation is invalid. This is raised even on days when no weekly backup is due.
     """
-    if template["metadata"]["name"] != BACKUP or not (values := read_parameters(template, cluster, WEEKLY_BACKUP)):
+    if name_of(template) != BACKUP or not (values := read_parameters(template, cluster, WEEKLY_BACKUP)):
         return None
     is_due = datetime.strptime(day, "%Y%m%d").replace(tzinfo=UTC).weekday() in weekdays_of(values)
     values.pop("day", None)
@@ -147,7 +147,7 @@ def annotated_parameters(template: Object, cluster: Cluster) -> dict[str, str]:
     Raises:
         BadParameters: The annotation is malformed or sets an unknown parameter.
     """
-    return read_parameters(template, cluster, f"tiphys.dev/{template['metadata']['name']}")
+    return read_parameters(template, cluster, f"tiphys.dev/{name_of(template)}")
 
 
 def read_parameters(template: Object, cluster: Cluster, key: str) -> dict[str, str]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from steps.clients.kube.api import KubeApi, Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_ready, last_change, name_of
 from steps.core.errors import StepError
 from steps.core.own_pod import UID_VARIABLE
@@ -44,7 +45,7 @@ def hung_steps(kube: KubeApi, pods: Sequence[Object], now: datetime) -> list[Hun
         except StepError:
             continue
         if last_event and (silence := now - last_event) > MAX_SILENCE:
-            steps.append(HungStep(run=run_of_step(pod), pod=name_of(pod), uid=pod["metadata"]["uid"], silence=silence))
+            steps.append(HungStep(run=run_of_step(pod), pod=name_of(pod), uid=Meta(pod).uid, silence=silence))
     return steps
 
 

@@ -56,7 +56,7 @@ def lost_steps(pods: Sequence[Object], now: datetime) -> list[LostStep]:
         run = run_of_step(pod)
         node = node_of(pod)
         if run and node in silent:
-            uid = pod["metadata"]["uid"]
+            uid = Meta(pod).uid
             result = lookup(pod, "metadata", "annotations", _NODE_ID) or name_of(pod)
             steps.append(LostStep(run=run, pod=name_of(pod), uid=uid, node=node, since=silent[node], result=result))
     return steps

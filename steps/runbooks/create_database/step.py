@@ -143,7 +143,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
         stored = self.kube.find("secrets", secret)
         if stored and is_secret_of(stored, self.cluster, user):
             values = self.kube.secret(secret)
-            unfinished = stored["metadata"]["annotations"].get(UNFINISHED)
+            unfinished = Meta(stored).annotations.get(UNFINISHED)
         else:
             values = {"password": new_password()}
             unfinished = None

@@ -98,7 +98,7 @@ def _take_over_waiting_runs(kube: Kube, workflow: str, progress: _Progress) -> b
     _dispatch(kube, alerts, progress)
     for run in runs:
         with suppress(NotFound):
-            kube.delete("workflows", name_of(run), uid=run["metadata"]["uid"])
+            kube.delete("workflows", name_of(run), uid=Meta(run).uid)
     log("alerts-merged", runs=len(runs))
     return True
 

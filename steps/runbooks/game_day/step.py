@@ -178,11 +178,11 @@ class GameDay:
         """Start a drill unless its Workflow already exists, and wait for the drill to finish."""
         state, entry = self.state, self.state.entries[number - 1]
         parent = self._parent()
-        uid = str(parent["metadata"]["uid"]) if parent else state.game_day
+        uid = Meta(parent).uid if parent else state.game_day
         child = state.children.get(number)
         if child is None:
             workflow = drill_runs.start(self._kube, drill_runs.manifest(state, uid, number, entry, parent))
-            child = state.children[number] = DrillRun(name_of(workflow), str(workflow["metadata"]["uid"]))
+            child = state.children[number] = DrillRun(name_of(workflow), Meta(workflow).uid)
             self._save()
         self._follow(number, child)
         ended_workflow = self._kube.find("workflows", child.run)
@@ -284,7 +284,7 @@ class GameDay:
 
 def _report_key(drill: Object, extension: str) -> str:
     if is_offloaded(drill):
-        return f"runs/{name_of(drill)}/{drill['metadata']['uid']}/report.{extension}"
+        return f"runs/{name_of(drill)}/{Meta(drill).uid}/report.{extension}"
     return artifact_key(drill, f"report-{extension}")
 
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
 
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import arguments_of
 
 LABEL = "tiphys.dev/undelivered"
@@ -89,7 +90,7 @@ def matches_run(letter: DeadLetter, workflow: Mapping[str, Any]) -> bool:
     return (
         bool(letter.workflow)
         and not letter.is_rejected
-        and workflow["metadata"]["name"] == letter.workflow
+        and name_of(workflow) == letter.workflow
         and (spec.get("workflowTemplateRef") or {}).get("name") == letter.template
         and arguments_of(workflow) == letter.arguments
     )

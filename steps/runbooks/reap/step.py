@@ -17,6 +17,7 @@ from steps.clients.kube import cordon
 from steps.clients.kube.api import Object
 from steps.clients.kube.cordon import Cordon
 from steps.clients.kube.errors import Forbidden, NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.kube.workflows import OVER, WORKFLOW_LABEL, phase_of, template_of
@@ -243,7 +244,7 @@ class _Reaper:
     def delete_stuck_runs(self) -> None:
         for run in (each for each in self.found.runs if is_stuck(each, self.found.at)):
             with self.errors.collect(run=name_of(run), what="memoized resubmit"):
-                self.kube.delete("workflows", name_of(run), uid=run["metadata"]["uid"])
+                self.kube.delete("workflows", name_of(run), uid=Meta(run).uid)
                 log("leftover-removed", workflow=name_of(run), what="a memoized resubmit that Argo cannot finish")
                 self.count += 1
 
@@ -360,9 +361,7 @@ def _prune_letters(
     def add_to_count() -> None:
         if dropped and (counter := kube.find("configmaps", dead_letters.DROPPED)):
             patch = {"data": {"count": str(dead_letters.dropped_count(counter) + dropped)}}
-            kube.patch(
-                "configmaps", dead_letters.DROPPED, patch, resource_version=counter["metadata"]["resourceVersion"]
-            )
+            kube.patch("configmaps", dead_letters.DROPPED, patch, resource_version=Meta(counter).resource_version)
 
     with errors.collect(what="count of dropped events"):
         retry_on_conflict(add_to_count, f"ConfigMap {dead_letters.DROPPED} could not be written")
@@ -429,7 +428,7 @@ def wait_for_pods(kube: Kube, workflows: Collection[str]) -> None:
         return
     for _ in polling.poll(PODS_TIMEOUT, interval=0.5):
         pods = kube.all("pods", WORKFLOW_LABEL, "status.phase=Running")
-        running = sorted(name_of(pod) for pod in pods if pod["metadata"]["labels"][WORKFLOW_LABEL] in workflows)
+        running = sorted(name_of(pod) for pod in pods if Meta(pod).labels[WORKFLOW_LABEL] in workflows)
         if not running:
             return
     log("pods-still-running", pods=running, seconds=PODS_TIMEOUT, what="rolling back anyway")

@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from steps.clients.kube.errors import NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
@@ -62,7 +63,7 @@ def read_facts(cluster: ClusterHandle, pod: str, workflow: str, known: GtidSet |
         topology=topology,
         pod=pod,
         claim=claim_of(pod),
-        claim_uid=str(claim["metadata"]["uid"]) if claim else "",
+        claim_uid=Meta(claim).uid if claim else "",
         claim_deleted=claim is not None and is_terminating(claim),
         leaving=[name_of(server) for server in snapshot.servers if is_terminating(server)],
         obstacles=[*_cluster_refusals(snapshot, pod, workflow), *obstacles],

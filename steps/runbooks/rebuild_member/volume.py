@@ -9,6 +9,7 @@ from contextlib import suppress
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.cluster.locks.record import ClusterLock
 from steps.cluster.model.client import Kube
@@ -26,7 +27,7 @@ def find_claim(kube: Kube, pod: str) -> Object | None:
 def old_claim(kube: Kube, pod: str, uid: str) -> Object | None:
     """Return the pod's volume claim if it still has the UID `uid`, or None if the claim was removed or replaced."""
     claim = find_claim(kube, pod)
-    return claim if claim is not None and claim["metadata"]["uid"] == uid else None
+    return claim if claim is not None and Meta(claim).uid == uid else None
 
 
 def claim_refusals(kube: Kube, pod: str, claim: Object | None) -> list[str]:
@@ -71,7 +72,7 @@ def delete(cluster: ClusterHandle, pod: str, uid: str) -> None:
             # Ignore a pod that has already been deleted or replaced.
             # A replacement pod can be left alone, because it cannot mount the deleted volume claim.
             with suppress(NotFound, Conflict):
-                cluster.kube.delete("pods", pod, uid=holder["metadata"]["uid"])
+                cluster.kube.delete("pods", pod, uid=Meta(holder).uid)
                 log("member-pod-deleted", pod=pod)
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)

@@ -105,7 +105,7 @@ def replace(kube: Kube, cluster: Cluster, size: str) -> None:
         data = {KEY: json.dumps(with_size(current, size))}
         kube.create("configmaps", {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data})
         # The precondition ensures that the saved copy includes every change that another client has made.
-        kube.delete("statefulsets", cluster.name, orphan=True, resource_version=current["metadata"]["resourceVersion"])
+        kube.delete("statefulsets", cluster.name, orphan=True, resource_version=Meta(current).resource_version)
 
     retry_on_conflict(save_and_delete, f"StatefulSet {cluster.name} could not be replaced")
     log("statefulset-deleted", cluster=cluster.name, saved_in=saved_name(cluster.name))

@@ -5,6 +5,7 @@ from contextlib import suppress
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound, TooManyRequests
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import address_of, is_ready, is_terminating, name_of, why_not_ready
 from steps.clients.mysql.connection import ROUTER_RW_PORT, Credentials, query, session
 from steps.cluster.model.client import Kube
@@ -26,7 +27,7 @@ def restart_routers(
     attempts = poll(seconds * max(1, len(outdated)), interval=0.5)
     for _ in attempts:
         pods = kube.routers(cluster.name)
-        old = [pod for pod in pods if pod["metadata"]["uid"] in outdated and not is_terminating(pod)]
+        old = [pod for pod in pods if Meta(pod).uid in outdated and not is_terminating(pod)]
         problems = {name_of(pod): problem for pod in pods if (problem := router_problem(pod, login))}
         broken = [pod for pod in old if name_of(pod) in problems]
         if len(pods) < cluster.router_count:
@@ -62,7 +63,7 @@ def router_problem(pod: Object, login: Credentials) -> str:
 def _evict(kube: Kube, pod: Object) -> str:
     try:
         with suppress(NotFound):
-            kube.evict(name_of(pod), uid=pod["metadata"]["uid"])
+            kube.evict(name_of(pod), uid=Meta(pod).uid)
     except TooManyRequests:
         return f"a PodDisruptionBudget blocks the eviction of {name_of(pod)}"
     log("router-evicted", pod=name_of(pod))

@@ -96,7 +96,7 @@ def read_secret(kube: Kube, cluster: Cluster, account: str) -> AccountSecret:
         rotated_by=Meta(secret).annotations.get(ROTATED_BY, ""),
         owner=owner,
         immutable=bool(secret.get("immutable")),
-        resource_version=secret["metadata"]["resourceVersion"],
+        resource_version=Meta(secret).resource_version,
         uri="" if account in ACCOUNTS else value("uri"),
     )
 

@@ -6,6 +6,7 @@ from functools import cached_property
 
 import click
 
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.password_hash import matches
 from steps.cluster.health.secret_advice import APPLICATION, discard_advice, rotation_advice
@@ -247,7 +248,7 @@ class RotateCredentials(Change[RotateCredentialsOptions, RotateCredentialsOutput
         is_in_sync = rotation.is_in_sync or not self.options.discard_old
         if secret.account == ROUTER:
             if "routers" not in self.held.lock.previous_state:
-                self.held.save({"routers": [pod["metadata"]["uid"] for pod in self.handle.routers()]})
+                self.held.save({"routers": [Meta(pod).uid for pod in self.handle.routers()]})
             outdated = self.held.lock.previous_state["routers"]
             restart_routers(self.kube, self.resource, outdated, self.servers.login, self.servers.seconds)
         elif secret.account == OPERATOR or not self.options.discard_old:

@@ -10,6 +10,7 @@ from typing import Any
 import click
 
 from steps.clients.kube.errors import NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_ready, name_of
 from steps.cluster.locks import cluster_lock
 from steps.cluster.locks.hold import interrupted_run
@@ -328,7 +329,7 @@ def _own_claims(kube: Kube, cluster: Cluster) -> tuple[list[str], list[str]]:
     unchecked = []
     for claim in kube.all("persistentvolumeclaims"):
         name = name_of(claim)
-        if cluster.annotations.get(removal.checked_annotation(name)) == claim["metadata"]["uid"]:
+        if cluster.annotations.get(removal.checked_annotation(name)) == Meta(claim).uid:
             checked.append(name)
         elif is_claim_of(claim, cluster.name):
             unchecked.append(name)
@@ -336,7 +337,7 @@ def _own_claims(kube: Kube, cluster: Cluster) -> tuple[list[str], list[str]]:
 
 
 def _claim_uids(kube: Kube) -> dict[str, str]:
-    return {name_of(claim): str(claim["metadata"]["uid"]) for claim in kube.all("persistentvolumeclaims")}
+    return {name_of(claim): Meta(claim).uid for claim in kube.all("persistentvolumeclaims")}
 
 
 def apply_action(cluster: ClusterHandle, action: Action, timeout: float, stall_seconds: float) -> None:

@@ -6,6 +6,7 @@ from datetime import datetime
 
 from steps.backups.mirror.checks import declared_name, judge_mirrors
 from steps.backups.mirror.status import MirrorStatus, read_statuses
+from steps.clients.kube.metadata import Meta
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.finding import OK, health
 from steps.cluster.model.client import Kube
@@ -32,7 +33,7 @@ def reconcile_mirrors(kube: Kube, now: datetime) -> Supervised:
     declarations, result = read_declarations(kube), Supervised()
     declared = with_mirror(declarations, kube.clusters(), kube.namespace)
     live = live_runs(kube, f"{TEMPLATE_LABEL}={MIRROR},{TRIGGER_LABEL}=schedule")
-    for name in {run["metadata"]["labels"].get(CLUSTER_LABEL, "") for run in live} - {each.name for each in declared}:
+    for name in {Meta(run).labels.get(CLUSTER_LABEL, "") for run in live} - {each.name for each in declared}:
         if not declarations.problem(name):
             ClusterRuns(kube, absent_cluster(declarations, kube.namespace, name), live, now).remove_mirror()
     for cluster in declared:

@@ -172,7 +172,7 @@ class ClusterRuns:
             return
         # Make the WorkflowTemplate the run's owner, so that uninstalling Tiphys by any method also deletes the run.
         owner = {"apiVersion": wanted["apiVersion"], "kind": "WorkflowTemplate", "name": name}
-        wanted["metadata"]["ownerReferences"] = [{**owner, "uid": template["metadata"]["uid"]}]
+        wanted["metadata"]["ownerReferences"] = [{**owner, "uid": Meta(template).uid}]
         self._start(wanted)
         selector = f"{CLUSTER_LABEL}={self.name},{TEMPLATE_LABEL}={name},{TRIGGER_LABEL}=schedule"
         ended = [run for run in self._kube.all("workflows", selector) if not _is_live(run)]
@@ -192,7 +192,7 @@ class ClusterRuns:
     def _remove(self, run: Object, reason: str) -> None:
         """Delete a run. This releases the run's mutex even if its node is gone, which stopping the run would not do."""
         with suppress(NotFound):
-            self._kube.delete("workflows", name_of(run), uid=run["metadata"]["uid"])
+            self._kube.delete("workflows", name_of(run), uid=Meta(run).uid)
         self._live = [other for other in self._live if other is not run]
         log("run-removed", run=name_of(run), reason=reason)
 

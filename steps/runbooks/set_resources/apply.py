@@ -123,7 +123,7 @@ class Rollout:
         for pod in outdated_pods(starved, update_revision(self.cluster)):
             if not is_terminating(pod) and name_of(pod) not in spared:
                 with suppress(NotFound, Conflict):
-                    self.cluster.kube.delete("pods", name_of(pod), uid=pod["metadata"]["uid"])
+                    self.cluster.kube.delete("pods", name_of(pod), uid=Meta(pod).uid)
                     log("pod-deleted", pod=name_of(pod), why="it does not run with the old resources")
         return not all(pod["spec"].get("nodeName") for pod in starved)
 

@@ -160,7 +160,7 @@ def _age_problems(
     for cluster in clusters:
         name, namespace = cluster.name, cluster.namespace
         before = kube.all("workflows", f"{CLUSTER_LABEL}={name},{TEMPLATE_LABEL}={template},{TRIGGER_LABEL}=schedule")
-        first = not [run for run in before if run["metadata"]["name"] not in runs]
+        first = not [run for run in before if name_of(run) not in runs]
         own_limit = backup_limit(cluster, catalog.at, limit) if template == BACKUP else limit
         problem = age_problem(
             catalog, catalog.latest(name, namespace, physical=True), template, own_limit, first, namespace

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_ready, name_of
 from steps.cluster.locks.cluster_lock import ClusterLock, read_annotation
 from steps.cluster.locks.record import rebuild_advice
@@ -187,7 +188,7 @@ def _finish_without(cluster: ClusterHandle, lock: ClusterLock, old: str, down: l
     outdated = [
         f"pod {name_of(pod)} must be replaced"
         for pod in cluster.servers()
-        if tag(pod["spec"], SERVER_CONTAINER) != old or pod["metadata"]["labels"].get(REVISION_LABEL) != revision
+        if tag(pod["spec"], SERVER_CONTAINER) != old or Meta(pod).labels.get(REVISION_LABEL) != revision
     ]
     if outdated:
         raise suspend_rollback(cluster, lock.workflow, down, outdated)

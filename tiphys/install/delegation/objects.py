@@ -1,6 +1,7 @@
 """Builds the objects of delegation, and adapts the other objects of an installation to it."""
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
 from steps.cluster.model.people import DELEGATION
 from tiphys.clients.s3 import REPORTS_SECRET
 from tiphys.install import ownership, parts
@@ -15,7 +16,7 @@ _ARGO = "argoproj.io"
 
 def build(installation: list[Object], namespace: str, instance_id: str) -> list[Object]:
     """Return the policy, its binding and the delegates' Roles."""
-    templates = {each["metadata"]["name"]: each for each in installation if each["kind"] == "WorkflowTemplate"}
+    templates = {name_of(each): each for each in installation if each["kind"] == "WorkflowTemplate"}
     expressions = {"instance": f"'{instance_id}'", **variables.OF_REQUEST, **variables.of_runbooks(templates)}
     writes = {
         "apiGroups": [_ARGO],

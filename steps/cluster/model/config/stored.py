@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.retry import retry_on_conflict
 from steps.clients.mysql.option_file import settings_of
 from steps.cluster.model.handle import ClusterHandle
@@ -131,4 +132,4 @@ def config_map_missing(error: BadParameters, cluster: str) -> BadParameters:
 
 
 def _version(resource: Object) -> str:
-    return str(resource["metadata"]["resourceVersion"])
+    return Meta(resource).resource_version

@@ -3,6 +3,7 @@
 import re
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
 from steps.clients.kube.quantities import amount
 from steps.cluster.model.client import CLUSTER_LABEL
 from steps.cluster.model.operator.names import data_claim
@@ -69,7 +70,7 @@ def grown_size(cluster: Cluster, claims: list[Object]) -> str:
     """
     sizes = []
     for claim in claims:
-        if claim_ordinal(cluster.name, claim["metadata"]["name"]) in range(cluster.server_count):
+        if claim_ordinal(cluster.name, name_of(claim)) in range(cluster.server_count):
             requested = requested_size(claim["spec"])
             capacity = str(lookup(claim, "status", "capacity", "storage") or requested)
             sizes.append(min(requested, capacity, key=amount))

@@ -54,7 +54,7 @@ def pause_updates(kube: Kube, name: str) -> None:
         "metadata": {"annotations": {STRATEGY_ANNOTATION: json.dumps(before, sort_keys=True)}},
         "spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": None}},
     }
-    kube.patch("statefulsets", name, patch, resource_version=str(resource["metadata"]["resourceVersion"]))
+    kube.patch("statefulsets", name, patch, resource_version=Meta(resource).resource_version)
 
 
 def updates_paused(obj: Object) -> bool:
@@ -73,7 +73,7 @@ def resume_updates(kube: Kube, name: str) -> None:
         return
     before = json.loads(text) or {"type": "RollingUpdate"}
     patch = {"metadata": {"annotations": {STRATEGY_ANNOTATION: None}}, "spec": {"updateStrategy": before}}
-    kube.patch("statefulsets", name, patch, resource_version=str(resource["metadata"]["resourceVersion"]))
+    kube.patch("statefulsets", name, patch, resource_version=Meta(resource).resource_version)
 
 
 def unrecoverable(pod: Object, version: str, container: str = SERVER_CONTAINER) -> str:

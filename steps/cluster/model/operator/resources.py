@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.retry import retry_on_conflict
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.operator.server_container import SERVER_CONTAINER
@@ -70,9 +71,7 @@ def write_resources(cluster: ClusterHandle, *, spec: Resources, template: Resour
         if template_resources(current) != template:
             containers = with_resources(current["spec"]["template"]["spec"]["containers"], template)
             patch = {"spec": {"template": {"spec": {"containers": containers}}}}
-            cluster.kube.patch(
-                "statefulsets", cluster.name, patch, resource_version=str(current["metadata"]["resourceVersion"])
-            )
+            cluster.kube.patch("statefulsets", cluster.name, patch, resource_version=Meta(current).resource_version)
 
     retry_on_conflict(patch_spec, f"spec.podSpec of {cluster} could not be written")
     retry_on_conflict(patch_template, f"StatefulSet {cluster} could not be written")

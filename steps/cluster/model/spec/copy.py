@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Any
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.pods import name_of
 from steps.clients.mysql.option_file import read, settings_of
 from steps.cluster.model.client import CLUSTER_LABEL
 from steps.cluster.model.labels import ENVIRONMENT_LABEL
@@ -116,7 +117,7 @@ def lacking(source: SourceSpec, plain: Object) -> list[str]:
 
     Parts that `copy_of` never copies, such as the version, are not reported.
     """
-    spec, actual = spec_for(source, plain["metadata"]["name"])[0], plain["spec"]
+    spec, actual = spec_for(source, name_of(plain))[0], plain["spec"]
     for field in ("version", "imagePullPolicy", "tlsCASecretName", "tlsSecretName"):
         spec.pop(field, None)
     found = [] if spec.pop("tlsUseSelfSigned", False) else ["TLS certificates"]

@@ -3,6 +3,7 @@
 import re
 from typing import Any
 
+from steps.clients.kube.pods import name_of
 from steps.cluster.model.client import Kube
 from steps.core.documents import walk
 
@@ -61,7 +62,7 @@ def exists(kube: Kube, kind: str, name: str) -> bool:
         return kube.find("configmaps", name) is not None
     if kind == "ServiceAccount":
         return kube.find("serviceaccounts", name) is not None
-    return any(claim["metadata"]["name"] == name for claim in kube.all("persistentvolumeclaims"))
+    return any(name_of(claim) == name for claim in kube.all("persistentvolumeclaims"))
 
 
 def excessive_access(spec: dict[str, Any]) -> list[str]:

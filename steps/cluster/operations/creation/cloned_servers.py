@@ -59,7 +59,7 @@ class ClonedServers:
         with session(server_addresses([pod])[name], SERVER_PORT, self._credentials, what=name) as connection:
             if query(connection, JUST_CLONED_SQL):
                 log("warning-given", message=f"The operator left {name} OFFLINE after its clone. Deleting its pod.")
-                self._kube.delete("pods", name, uid=pod["metadata"]["uid"])
+                self._kube.delete("pods", name, uid=Meta(pod).uid)
 
 
 def _is_left_offline(pod: Object, topology: Topology) -> bool:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
@@ -88,7 +89,7 @@ def servers_for(claims: Sequence[Object]) -> int:
 
 
 def clusters_with_claims(kube: Kube) -> set[str]:
-    return {claim["metadata"]["labels"][CLUSTER_LABEL] for claim in kube.all("persistentvolumeclaims", CLUSTER_LABEL)}
+    return {Meta(claim).labels[CLUSTER_LABEL] for claim in kube.all("persistentvolumeclaims", CLUSTER_LABEL)}
 
 
 def describe_old_data(cluster: str, claims: Sequence[str]) -> str:

@@ -4,6 +4,7 @@ from datetime import datetime, timedelta
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.lost_nodes import is_on_lost_node
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import abandoning_finalizers, address_of, is_terminating, last_change
 from steps.cluster.operations.repair.state import Pod
 
@@ -65,7 +66,7 @@ def judge_pod(pod: Object | None, nodes: dict[str, str] | None, now: datetime) -
         changing = True
         detail = f"mysqld has not started in its pod on {node}"
     return Pod(
-        uid=str(pod["metadata"]["uid"]),
+        uid=Meta(pod).uid,
         address=address_of(pod),
         detail=detail,
         stopped=stopped,

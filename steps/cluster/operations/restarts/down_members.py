@@ -100,7 +100,7 @@ def release_stopped(kube: Kube, pods: Iterable[Object]) -> None:
         if is_terminating(pod) and others != finalizers and not server_instance(pod).container:
             with suppress(NotFound, Conflict):
                 patch = {"metadata": {"finalizers": others or None}}
-                kube.patch("pods", name_of(pod), patch, resource_version=pod["metadata"]["resourceVersion"])
+                kube.patch("pods", name_of(pod), patch, resource_version=Meta(pod).resource_version)
 
 
 def _is_progressing(snapshot: ClusterSnapshot) -> bool:

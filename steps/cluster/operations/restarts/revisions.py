@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from steps.clients.kube.api import Object
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.spec.innodbcluster import pod_name
@@ -29,7 +30,7 @@ def update_revision(cluster: ClusterHandle) -> str:
 
 def outdated_pods(pods: Sequence[Object], revision: str) -> list[Object]:
     """Return the pods that a rolling update to `revision` would replace."""
-    return [pod for pod in pods if pod["metadata"]["labels"].get(REVISION_LABEL) != revision]
+    return [pod for pod in pods if Meta(pod).labels.get(REVISION_LABEL) != revision]
 
 
 def outdated_identities(cluster: ClusterHandle, revision: str) -> dict[str, str]:

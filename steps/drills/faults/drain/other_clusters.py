@@ -38,7 +38,7 @@ def other_clusters_on_node(pods: Iterable[Object], own: Key) -> dict[Key, list[s
 def servers_of_other_clusters(pods: Iterable[Object], own: Key) -> dict[str, Key]:
     """Map the UID of each server pod in `pods` to its InnoDBCluster. Omit `own`, the cluster that the drill targets."""
     servers = [pod for pod in pods if Meta(pod).labels.get("component") == "mysqld"]
-    clusters = {str(pod["metadata"]["uid"]): _cluster_of(pod) for pod in servers}
+    clusters = {Meta(pod).uid: _cluster_of(pod) for pod in servers}
     return {uid: key for uid, key in clusters.items() if key is not None and key != own}
 
 
@@ -46,7 +46,7 @@ def _cluster_of(pod: Object) -> Key | None:
     meta = Meta(pod)
     is_evictable = meta.annotations.get(_SAFE_TO_EVICT) == "true"
     name = meta.labels.get(CLUSTER_LABEL) or ("" if is_evictable else _cluster_of_step(pod))
-    return (str(pod["metadata"].get("namespace") or ""), str(name)) if name else None
+    return (Meta(pod).namespace, str(name)) if name else None
 
 
 def _cluster_of_step(pod: Object) -> str:

@@ -11,6 +11,7 @@ from typing import Any
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound, TooManyRequests
+from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import is_terminating, name_of
 from steps.clients.kube.scheduling import Volumes, is_schedulable, schedulable_nodes
 from steps.cluster.model.policy.settings import is_switched_off
@@ -163,7 +164,7 @@ def _move(  # noqa: C901
 ) -> ColocatedMember:
     """Evict a member to move it, and wait until it has been rescheduled and the group is fully ONLINE."""
     grace = int(pod["spec"].get("terminationGracePeriodSeconds") or DEFAULT_GRACE_SECONDS)
-    uid = str(pod["metadata"]["uid"])
+    uid = Meta(pod).uid
     attempts = poll(grace + MARGIN_SECONDS + seconds, interval=POLL_SECONDS)
     evicted, problem = False, ""
     log("member-move-started", pod=member.pod, node=member.node, beside=list(member.beside))
@@ -181,7 +182,7 @@ def _move(  # noqa: C901
             current = context.cluster.kube.find("pods", member.pod)
             if (
                 current is not None
-                and current["metadata"]["uid"] != uid
+                and Meta(current).uid != uid
                 and not is_terminating(current)
                 and current["spec"].get("nodeName")
             ):

@@ -23,6 +23,7 @@ from steps.backups.dump_format.source_settings import SourceSettings, read_setti
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, session
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.default_encryption import require_default_encryption
@@ -193,7 +194,7 @@ def back_up(
     with ExitStack() as stack:
         check = stack.enter_context(protection or nullcontext(lambda: None))
         obj = _find_own(kube, wanted) or _create(kube, bucket, settings, wanted)
-        name = str(obj["metadata"]["name"])
+        name = name_of(obj)
         _create_s3_secret(kube, obj, settings)
         # Write a marker object, so that prune-backups can delete the dump if this step is killed and never resumed.
         bucket.put(f"{OPERATOR_REQUESTS}/{name}", dumps(origin_fields(kube.namespace)))

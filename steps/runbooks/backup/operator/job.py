@@ -16,6 +16,7 @@ from steps.backups.dumping.snapshot import LOCK_TIMEOUT_SECONDS
 from steps.backups.dumping.watchdog import watch_snapshot
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import NotFound
+from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, query
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.client import BACKUPS, Kube
@@ -180,7 +181,7 @@ def delete_mysqlbackup(kube: Kube, name: str, patience: Timeouts) -> None:
     for _ in polling.poll(patience.end, interval=patience.look):
         if not (pods := kube.all("pods", f"job-name={name}")):
             return
-    names = [pod["metadata"]["name"] for pod in pods]
+    names = [name_of(pod) for pod in pods]
     log(
         "job-still-running",
         pods=names,
