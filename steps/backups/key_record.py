@@ -38,7 +38,7 @@ def require_key_if_used(bucket: Bucket, keyring: Keyring | None, namespace: str,
 
 
 def _newest_data(bucket: Bucket, namespace: str, cluster: str) -> Iterator[tuple[str, str]]:
-    catalog = read_catalog(bucket, leftovers=False)
+    catalog = read_catalog(bucket, cluster, leftovers=False)
     own_backups = [each for each in catalog.of(cluster, namespace) if not each.foreign]
     if own_backups:
         yield "The newest backup", fingerprint_in(own_backups[0].encryption)

@@ -92,7 +92,9 @@ def _candidates(cluster: LiveCluster, scratch: Scratch, before: GtidSet, tables:
 
     A dump is preferred to a physical backup, because it can be loaded table by table.
     """
-    backups = read_catalog(scratch.bucket, leftovers=False).latest(cluster.name, scratch.namespace, physical=True)
+    backups = read_catalog(scratch.bucket, cluster.name, leftovers=False).latest(
+        cluster.name, scratch.namespace, physical=True
+    )
     earlier = [
         backup
         for backup in backups

@@ -86,7 +86,7 @@ class Definitions:
             return []
         archive = self._log.extent.archive
         try:
-            backups = finished_backups(archive.bucket)
+            backups = finished_backups(archive.bucket, archive.history.cluster)
         except StepError:  # Continue without backups, because the user may be allowed to read only the binlog archive.
             return []
         return [(item, gtids_of(item)) for item in backups if belongs_to(replace(item, include=()), archive.history)]

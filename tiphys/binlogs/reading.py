@@ -289,7 +289,9 @@ class ArchiveReader:
             furthest = max(last, _last_after_jump(extent, last, window.end))
         if furthest - last < _LONG_SEARCH_PIECES:
             return range(first, furthest + 1)
-        limits = TimeSearch(extent, finished_backups(self._bucket)).numbers(window.begin, window.end)
+        limits = TimeSearch(extent, finished_backups(self._bucket, extent.archive.history.cluster)).numbers(
+            window.begin, window.end
+        )
         return range(max(first, limits.start), min(furthest + 1, max(last + 1, limits.stop)))
 
     def _keyring_for(self, piece: Piece) -> Keyring | None:

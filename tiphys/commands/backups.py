@@ -25,7 +25,7 @@ lazy from steps.backups.catalog.earlier_clusters import earlier_cluster_advice, 
 lazy from steps.backups.catalog.idle_groups import release_group
 lazy from steps.backups.catalog.keep import keep_backup, release_backup
 lazy from steps.backups.catalog.leases import active_leases
-lazy from steps.backups.catalog.listing import read_catalog
+lazy from steps.backups.catalog.listing import read_catalog, whole_catalog
 lazy from steps.backups.catalog.model import Backup, Catalog
 lazy from steps.backups.catalog.origin import cluster_of
 lazy from steps.backups.catalog.retention import Decision
@@ -88,10 +88,11 @@ def list_backups(
 
     location = location_of(cluster, from_bucket, from_namespace)
     with open_location(cluster, location, endpoint) as bucket:
-        catalog = _catalog(cluster, bucket, leftovers=not from_bucket)
+        catalog = _catalog(cluster, bucket, only or "", leftovers=not from_bucket)
         decisions = _decisions(cluster, bucket, catalog, location)
         finished = [backup for backup in catalog.backups if only in (None, backup.cluster)]
         finished = [backup for backup in finished if from_namespace in (None, backup.namespace)]
+        backed_up = set() if finished else {backup.cluster for backup in whole_catalog(bucket, catalog).backups}
         spans = _spans(cluster, location, bucket, finished)
         estimates = list(read_estimates(bucket, catalog, finished, spans))
 
@@ -133,7 +134,7 @@ def list_backups(
     elif location.parameters:
         click.echo(f"{bucket.url()} has no such backup. Check --from-namespace and s3-prefix.")
     else:
-        click.echo(_without_backups(cluster, only, {backup.cluster for backup in catalog.backups}))
+        click.echo(_without_backups(cluster, only, backed_up))
     if spans:
         rows = [
             {"name": backup.name, "recoverable with binlogs": span_text(spans[backup.name])}
@@ -179,7 +180,8 @@ def show_backup(
 
     location = location_of(cluster, from_bucket, from_namespace)
     with open_location(cluster, location, endpoint) as bucket:
-        catalog = _catalog(cluster, bucket, leftovers=not from_bucket)
+        only = source_cluster if name == "latest" else cluster_of(name)
+        catalog = _catalog(cluster, bucket, only or "", leftovers=not from_bucket)
         matches = [backup for backup in catalog.backups if backup.name == name]
         if name == "latest":
             if source_cluster is None:
@@ -190,7 +192,7 @@ def show_backup(
                 action = "" if location.parameters else f"\n{advice.manual}"
                 click.echo(f"Warning: {advice.reason}{action}", err=True)
         if not matches:
-            raise ToolError(_explain_missing(catalog, name, source_cluster, location.namespace))
+            raise ToolError(_explain_missing(whole_catalog(bucket, catalog), name, source_cluster, location.namespace))
         backup, decision = matches[0], _decisions(cluster, bucket, catalog, location)[matches[0].name]
         manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
         bucket_name, span = bucket.name, _spans(cluster, location, bucket, [backup]).get(backup.name)
@@ -261,20 +263,20 @@ def _open_backup(cluster: UserClient, name: str, endpoint: str | None) -> Iterat
     from tiphys.clients.location import location_of, open_location
 
     with open_location(cluster, location_of(cluster, None, None), endpoint) as bucket:
-        catalog = _catalog(cluster, bucket, leftovers=True)
+        catalog = _catalog(cluster, bucket, cluster_of(name), leftovers=True)
         backup = next((each for each in catalog.backups if each.name == name), None)
         if backup is None:
-            raise ToolError(_explain_missing(catalog, name, None, cluster.namespace))
+            raise ToolError(_explain_missing(whole_catalog(bucket, catalog), name, None, cluster.namespace))
         if backup.namespace != cluster.namespace:
             raise ToolError(f"{name} belongs to another namespace; add -n {backup.namespace}")
         yield bucket, catalog, backup
 
 
-def _catalog(cluster: UserClient, bucket: Bucket, *, leftovers: bool) -> Catalog:
+def _catalog(cluster: UserClient, bucket: Bucket, only: str, *, leftovers: bool) -> Catalog:
     """Return the catalog as the installation's steps see it."""
     from tiphys.clients.keyring import uses_key
 
-    catalog = read_catalog(bucket, leftovers=leftovers, installation=_installation(cluster))
+    catalog = read_catalog(bucket, only, leftovers=leftovers, installation=_installation(cluster))
     return replace(catalog, refuses_plain=uses_key(cluster))
 
 

@@ -316,7 +316,7 @@ def show_status(
         names = [item for item in archived_clusters(bucket, location.namespace) if name in (None, item)]
         if name is not None and not names:
             raise no_archive(bucket, location.namespace, name)
-        catalog = read_catalog(bucket, leftovers=False)
+        catalog = read_catalog(bucket, name or "", leftovers=False)
         keys = read_usable_keys(cluster)
         _warn(key_warnings([each for each in catalog.backups if each.cluster in names], location.namespace, keys))
         histories, damage = [], []

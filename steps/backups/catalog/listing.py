@@ -7,7 +7,6 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from datetime import datetime
 from typing import Any, NamedTuple
 
 from steps.backups.catalog.bases import with_base_problems
@@ -54,12 +53,15 @@ HEAD_BYTES = 16 * 1024
 """Size of the first read of tiphys.json. The summary fields precede the tables and files."""
 
 
-def read_catalog(bucket: Bucket, *, leftovers: bool = True, installation: str | None = None) -> Catalog:
+def read_catalog(
+    bucket: Bucket, cluster: str = "", *, leftovers: bool = True, installation: str | None = None
+) -> Catalog:
     """List the backups in a bucket.
 
     If the same name exists both under the bucket's key prefix and outside it, only the prefixed backup is listed.
 
     Args:
+        cluster: If given, the backups that are named after other clusters are neither read nor listed.
         leftovers: Whether to include unfinished backups. This takes one extra request per unfinished backup, and one to
             list the multipart uploads.
         installation: ID of our installation. The default is that of the running step.
@@ -69,28 +71,43 @@ def read_catalog(bucket: Bucket, *, leftovers: bool = True, installation: str | 
         StepError: S3 refused the listing, or denied access to every backup.
     """
     installation = installation_id() if installation is None else installation
-    catalog, refused, own = Catalog(server_time(bucket), [], installation=installation), set[str](), bucket.own
+    catalog = Catalog(server_time(bucket), [], installation=installation, cluster=cluster)
+    refused, own = set[str](), bucket.own
     with ThreadPoolExecutor(CONCURRENCY) as pool:
-        verified = pool.submit(_read_records, own, catalog.at, refused)
-        folders = own.folders(f"{FOLDER}/")
+        verified = pool.submit(_read_records, own, catalog, refused)
+        folders = _folders(own, catalog)
         backups, unreadable, without_manifest = _read_manifests(own, pool, folders, _is_refused)
         catalog.backups.extend(_verified(backups, verified.result(), refused) if backups else [])
         catalog.unreadable.update(unreadable)
         if leftovers:
-            catalog.unfinished.extend(_unfinished(own, pool, without_manifest, set(folders)))
+            catalog.unfinished.extend(_unfinished(own, catalog, pool, without_manifest, set(folders)))
         if older := bucket.unprefixed:
             with bucket.tolerating_denial(older):
-                names = [name for name in older.folders(f"{FOLDER}/") if name not in folders]
+                names = [name for name in _folders(older, catalog) if name not in folders]
                 backups, unreadable, without_manifest = _read_manifests(older, pool, names, is_denied)
                 catalog.backups.extend(_verified_unprefixed(bucket, older, backups, verified.result(), refused))
                 catalog.unreadable.update(unreadable)
                 if leftovers:
-                    unfinished = _unfinished(older, pool, without_manifest, {*folders, *names})
+                    unfinished = _unfinished(older, catalog, pool, without_manifest, {*folders, *names})
                     catalog.unfinished.extend(replace(backup, unprefixed=True) for backup in unfinished)
     catalog.backups.sort(key=lambda item: (item.begin, item.name), reverse=True)
     catalog.unfinished.sort(key=lambda item: item.newest, reverse=True)
     marked = _mark_foreign(with_base_problems(bucket, catalog.backups), installation)
     return replace(catalog, backups=marked, refuses_plain=requires_encryption(os.environ))
+
+
+def whole_catalog(bucket: Bucket, catalog: Catalog) -> Catalog:
+    """Return the catalog of all clusters. It is read only if `catalog` is that of one cluster."""
+    return read_catalog(bucket, installation=catalog.installation) if catalog.cluster else catalog
+
+
+def _covers(catalog: Catalog, name: str) -> bool:
+    """Return whether a backup's name may belong to the catalog's cluster. Other tools use names without a cluster."""
+    return not catalog.cluster or cluster_of(name) in (catalog.cluster, "")
+
+
+def _folders(layer: Bucket, catalog: Catalog) -> list[str]:
+    return [name for name in layer.folders(f"{FOLDER}/") if _covers(catalog, name)]
 
 
 def _mark_foreign(backups: list[Backup], installation: str) -> list[Backup]:
@@ -140,16 +157,16 @@ def _is_refused(error: StepError) -> bool:
 
 
 class _Records(NamedTuple):
-    at: datetime
+    catalog: Catalog
     verifications: Mapping[str, Verification]
     keeps: dict[str, Keep]
     keys: set[str]
 
 
-def _read_records(layer: Bucket, at: datetime, refused: set[str]) -> _Records:
-    keys = [item.key for item in list_objects(layer, f"{VERIFICATIONS}/")]
+def _read_records(layer: Bucket, catalog: Catalog, refused: set[str]) -> _Records:
+    keys = [item.key for item in list_objects(layer, f"{VERIFICATIONS}/") if _covers(catalog, item.key.split("/")[1])]
     verifications = read_verifications(layer, refused, [key for key in keys if key.endswith(".json")])
-    return _Records(at, verifications, read_keeps(layer, keys, at, refused), set(keys))
+    return _Records(catalog, verifications, read_keeps(layer, keys, catalog.at, refused), set(keys))
 
 
 def _verified(backups: list[Backup], records: _Records, refused: set[str]) -> list[Backup]:
@@ -174,16 +191,16 @@ def _verified_unprefixed(
     """
     backups = [replace(backup, unprefixed=True) for backup in backups]
     with bucket.tolerating_denial(layer):
-        older = _read_records(layer, newer.at, refused) if backups else newer
+        older = _read_records(layer, newer.catalog, refused) if backups else newer
         verifications = latest_of(older.verifications, newer.verifications)
-        merged = _Records(newer.at, verifications, older.keeps | newer.keeps, older.keys | newer.keys)
+        merged = _Records(newer.catalog, verifications, older.keeps | newer.keeps, older.keys | newer.keys)
         return _verified(backups, merged, refused)
     return _verified(backups, newer, {backup.name for backup in backups})
 
 
-def finished_backups(bucket: Bucket) -> list[Backup]:
-    """Return the finished backups, newest snapshot first."""
-    return read_catalog(bucket, leftovers=False).backups
+def finished_backups(bucket: Bucket, cluster: str = "") -> list[Backup]:
+    """Return the finished backups, newest snapshot first. `cluster` limits them as in `read_catalog`."""
+    return read_catalog(bucket, cluster, leftovers=False).backups
 
 
 _REQUIRED = ("format", "name", "cluster", "namespace", "serverVersion", "gtidExecuted", "begin", "end", "rows", "bytes")
@@ -263,13 +280,13 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
 
 
 def _unfinished(
-    bucket: Bucket, pool: ThreadPoolExecutor, without_manifest: Sequence[str], folders: set[str]
+    bucket: Bucket, catalog: Catalog, pool: ThreadPoolExecutor, without_manifest: Sequence[str], folders: set[str]
 ) -> list[UnfinishedBackup]:
     """Return the unfinished backups, including those that have only an incomplete upload and no objects yet."""
     open_uploads: dict[str, list[OpenUpload]] = {}
     for upload in list_uploads(bucket, f"{FOLDER}/"):
         open_uploads.setdefault(upload.key.split("/")[1], []).append(upload)
-    names = sorted({*without_manifest, *(set(open_uploads) - folders)})
+    names = sorted({*without_manifest, *(name for name in open_uploads.keys() - folders if _covers(catalog, name))})
     backups = pool.map(lambda name: _read_unfinished(bucket, name, tuple(open_uploads.get(name, ()))), names)
     return [backup for backup in backups if backup]
 
@@ -310,7 +327,7 @@ def find_backup(
 
 def _choose_latest(bucket: Bucket, cluster: str, namespace: str, *, physical: bool, intact: bool) -> str:
     """Return the name of the backup that ``latest`` stands for, and log what could make that choice surprising."""
-    catalog = read_catalog(bucket, leftovers=False)
+    catalog = read_catalog(bucket, cluster, leftovers=False)
     for name, reason in catalog.unreadable.items():
         log("backup-unreadable", backup=name, why=reason)
     warn_of_earlier_clusters(catalog, cluster, namespace)
@@ -379,10 +396,10 @@ def _check_named(bucket: Bucket, backup: str, cluster: str, namespace: str, *, p
 
 
 def _suggest_backups(bucket: Bucket, cluster: str, namespace: str) -> str:
-    catalog = read_catalog(bucket, leftovers=False)
+    catalog = read_catalog(bucket, cluster, leftovers=False)
     names = [backup.name for backup in catalog.of(cluster, namespace)[:3]]
     if names:
         return f"The newest backups of {namespace}/{cluster} are: {', '.join(names)}."
-    names = [backup.name_in(namespace) for backup in catalog.backups[:3]]
+    names = [backup.name_in(namespace) for backup in whole_catalog(bucket, catalog).backups[:3]]
     others = f"The newest backups of other clusters are: {', '.join(names)}" if names else "The bucket has none at all"
     return f"{namespace}/{cluster} has no finished backup. {others}."

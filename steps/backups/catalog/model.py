@@ -156,6 +156,7 @@ class Catalog:
         installation: ID of our installation, or an empty string if it is unknown.
         incomplete: Names of the backups that a health check has found to lack files.
         refuses_plain: Whether the installation uses a key, so that an unencrypted backup does not count as a good one.
+        cluster: The name of the only cluster whose backups were read, in any namespace, or empty for all clusters.
     """
 
     at: datetime
@@ -165,6 +166,7 @@ class Catalog:
     installation: str = ""
     incomplete: frozenset[str] = frozenset()
     refuses_plain: bool = False
+    cluster: str = ""
 
     def is_refused(self, backup: Backup) -> bool:
         return self.refuses_plain and not backup.encryption

@@ -90,7 +90,7 @@ def prune_binlogs(
     folders = sorted(bucket.folders(f"{FOLDER}/{namespace}/{cluster}/"))
     if not folders:
         return []
-    catalog = read_catalog(bucket)
+    catalog = read_catalog(bucket, cluster)
     ownership = ownership or Ownership(bucket, catalog, namespace, cluster)
     needs = _read_needs(bucket, catalog, ownership, gone)
     results = [

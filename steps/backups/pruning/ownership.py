@@ -13,6 +13,7 @@ from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.binlogs.archive.documents import DamagedArchive
 from steps.backups.binlogs.archive.installations import history_name_of
 from steps.backups.binlogs.archive.layout import HISTORY, STATUS, Archive, read_archive
+from steps.backups.catalog.listing import whole_catalog
 from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.documents import InvalidDump, loads
 from steps.backups.mirror.record import MirrorRecords
@@ -175,9 +176,10 @@ class Ownership:
 
     @cached_property
     def _is_shared(self) -> bool:
+        catalog = whole_catalog(self.bucket, self.catalog)
         namespaces = {
-            *(backup.namespace for backup in self.catalog.backups if not backup.unprefixed),
-            *(backup.namespace for backup in self.catalog.unfinished if not backup.unprefixed),
+            *(backup.namespace for backup in catalog.backups if not backup.unprefixed),
+            *(backup.namespace for backup in catalog.unfinished if not backup.unprefixed),
             *self.bucket.own.folders(f"{BINLOGS}/"),
         }
         return bool(namespaces - {"", self.namespace})

@@ -18,7 +18,7 @@ from steps.backups.catalog.keep import keep_key, read_keeps
 from steps.backups.catalog.leases import REMOVING, active_leases
 from steps.backups.catalog.listing import HEAD_BYTES, read_catalog
 from steps.backups.catalog.model import UnfinishedBackup
-from steps.backups.catalog.origin import OPERATOR_REQUESTS
+from steps.backups.catalog.origin import OPERATOR_REQUESTS, cluster_of
 from steps.backups.catalog.retention import Decision, RetentionRules
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import DONE, INSTANCE, backup_prefix
@@ -176,7 +176,7 @@ def _is_needed_base(bucket: Bucket, name: str) -> bool:
     # A running differential has a lease until its manifest exists, so read the leases first.
     if _is_being_read(bucket, name):
         return True
-    catalog = read_catalog(bucket, leftovers=False)
+    catalog = read_catalog(bucket, cluster_of(name), leftovers=False)
     dependents = [each for base in catalog.backups if base.name == name for each in dependents_of(catalog, base)]
     if dependents:
         log("backup-kept", backup=name, because=[f"base of {', '.join(dependents)}"])
@@ -232,7 +232,7 @@ def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str
         head = head_of(content)
         if (head.get("cluster"), head.get("namespace")) != (cluster, namespace):
             continue
-        ownership = Ownership(bucket, read_catalog(bucket), namespace, cluster)
+        ownership = Ownership(bucket, read_catalog(bucket, cluster), namespace, cluster)
         begin = require_time(str(head["begin"])) if "begin" in head else None
         if reason := ownership.why_kept(namespace, layer is bucket.unprefixed, str(head.get("owner") or ""), begin):
             log("removal-skipped", what=f"{name}: its deletion is unfinished, but {reason}")

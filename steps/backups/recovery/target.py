@@ -29,6 +29,7 @@ from steps.backups.catalog.foreign_dumps import is_foreign
 from steps.backups.catalog.listing import find_backup, read_catalog
 from steps.backups.catalog.missing_files import from_first_intact, has_all_files
 from steps.backups.catalog.model import Backup, Catalog
+from steps.backups.catalog.origin import cluster_of
 from steps.backups.encryption import Keyring
 from steps.backups.mirror.location import Location
 from steps.backups.recovery.partial_backups import log_choice
@@ -147,12 +148,12 @@ def find_plan(
         StepError: The backup does not exist, or the binlog archive does not cover the range from the backup to the
             target.
     """
-    whole_catalog = read_catalog(bucket, leftovers=False)
-    catalog = _usable_catalog(whole_catalog, backup, physical)
+    with_physical = read_catalog(bucket, cluster if backup == "latest" else cluster_of(backup), leftovers=False)
+    catalog = _usable_catalog(with_physical, backup, physical)
     backups = _requested_backups(bucket, catalog, backup, cluster, namespace)
     source = None if location and location.is_of_another_site(backups[0]) else find_source(kube, backups[0])
     search = _start_search(bucket, catalog, backups, source, into, may_choose=backup == "latest")
-    search.all_backups = whole_catalog.backups
+    search.all_backups = with_physical.backups
     try:
         plan = search.plan_from_intact_backup(target)
     except UncertainTime as error:

@@ -89,7 +89,8 @@ class LoneServer:
             return False
         created = resource.created_at
         return any(
-            backup.cluster == self._cluster.name and backup.begin >= created for backup in finished_backups(bucket)
+            backup.cluster == self._cluster.name and backup.begin >= created
+            for backup in finished_backups(bucket, self._cluster.name)
         )
 
 

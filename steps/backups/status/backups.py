@@ -21,12 +21,12 @@ lazy from steps.backups.catalog.earlier_clusters import release_command, unrevie
 lazy from steps.backups.catalog.listing import read_catalog
 lazy from steps.backups.catalog.missing_files import has_all_files
 lazy from steps.backups.status.idle_backups import judge_idle_backups
+lazy from steps.clients.s3.bucket import Bucket
 lazy from steps.clients.s3.retry import ObjectNotFound
 
 if TYPE_CHECKING:
     from steps.backups.catalog.model import Catalog
     from steps.backups.catalog.verifications import Verification
-    from steps.clients.s3.bucket import Bucket
     from steps.cluster.model.resource import Cluster
 
 BACKUP_DUE = timedelta(hours=BACKUP_DUE_HOURS)
@@ -99,21 +99,21 @@ def read_backups(clusters: Sequence[Cluster]) -> Catalog | str:
     is_enabled = any("on" in (item.labels.get(BACKUPS_LABEL), item.labels.get(BINLOGS_LABEL)) for item in clusters)
     if not (is_enabled or any(declared_mirror(item.annotations) for item in clusters)):
         return "no cluster has scheduled backups or binlog archiving enabled"
-    return catalog_or_error(clusters)
+    return catalog_or_error(clusters[0].name if len(clusters) == 1 else "", clusters)
 
 
-def catalog_or_error(clusters: Sequence[Cluster] = ()) -> Catalog | str:
+def catalog_or_error(only: str, clusters: Sequence[Cluster] = ()) -> Catalog | str:
     """Return the catalog of the configured bucket, or an error message if it cannot be read.
 
-    The newest backups of `clusters` are checked for lost files.
+    Args:
+        only: The name of the cluster whose backups are read, or empty for all.
+        clusters: Their newest backups are checked for lost files.
     """
-    from steps.clients.s3.bucket import Bucket
-
     if not os.environ.get("S3_BUCKET"):
         return "no bucket is configured in the Secret tiphys-s3"
     try:
         with closing(Bucket.from_environment(connections=32)) as bucket:
-            catalog = read_catalog(bucket, leftovers=False)
+            catalog = read_catalog(bucket, only, leftovers=False)
             incomplete = frozenset(name for each in clusters for name in _incomplete(bucket, catalog, each))
             return replace(catalog, incomplete=incomplete)
     except StepError as error:

@@ -47,7 +47,7 @@ def deleted_cluster(cluster: ClusterHandle, severity: str = CRITICAL) -> list[Fi
         return []
     names = [name_of(claim) for claim in claims]
     seen = f"there is no InnoDBCluster {cluster}, but its volumes remain (PVC {', '.join(names)})"
-    catalog = catalog_or_error()
+    catalog = catalog_or_error(cluster.name)
     backup = None if isinstance(catalog, str) else newest_backup(catalog, cluster.name, cluster.namespace, claims)
     if backup:
         reason = f"{sentence(seen)} This starts it on them, with the version and the settings in backup {backup.name}."
@@ -64,7 +64,7 @@ def deleted_cluster(cluster: ClusterHandle, severity: str = CRITICAL) -> list[Fi
 
 def lost_cluster(cluster: str, namespace: str) -> list[Finding]:
     """Report the backups of a cluster that has neither an InnoDBCluster nor volumes."""
-    catalog = catalog_or_error()
+    catalog = catalog_or_error(cluster)
     if isinstance(catalog, str) or not catalog.of(cluster, namespace):
         return []
     seen = f"there is no InnoDBCluster {cluster} and none of its volumes, but this namespace has backups of it"

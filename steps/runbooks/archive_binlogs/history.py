@@ -15,6 +15,7 @@ from steps.backups.binlogs.lineage import compare_backup, snapshot_deadline
 from steps.backups.binlogs.members import MemberLog
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.catalog.model import Backup
+from steps.backups.catalog.origin import cluster_of
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket, ObjectExists
 from steps.cluster.model.resource import Cluster
@@ -65,12 +66,13 @@ def open_history(
     if previous and not previous.history.ended_by:
         previous.continue_under_prefix()
         return previous
-    backups = finished_backups(bucket)
+    backups = finished_backups(bucket, history.cluster)
     member = max(logs, key=lambda server: (server.primary, len(server.executed)))
     if previous and (fork := previous.history.ended_by):
         history = _successor(previous.history, fork, history.administrator)
     else:
-        origin = next((backup for backup in backups if backup.name == restored), None)
+        sources = finished_backups(bucket, cluster_of(restored)) if restored else []
+        origin = next((backup for backup in sources if backup.name == restored), None)
         history = replace(history, parent=_parent(bucket, history, member, origin))
     own = [backup for backup in backups if belongs_to(backup, history)]
     start = next((backup for backup in own if _can_continue(backup, history, member, logs, credentials)), None)
@@ -118,7 +120,7 @@ def _times_after_fork(extent: Extent, logs: Sequence[MemberLog], credentials: Cr
     """
     last, history = extent.last, extent.archive.history
     primary = next((member for member in logs if member.primary), None)
-    for backup in finished_backups(extent.archive.bucket):
+    for backup in finished_backups(extent.archive.bucket, history.cluster):
         if primary and belongs_to(backup, history) and last.newest < backup.begin <= extent.complete_until:
             committed = latest_commit(primary, credentials, gtids_of(backup) & last.known)
             if committed and max([last.newest, *(gap.found for gap in last.gaps)]) < committed:

@@ -209,7 +209,7 @@ class ForkGuard:
         """
         bucket = self._archive.bucket
         history = read_archive(bucket, self._archive.prefix).history
-        for backup in finished_backups(bucket):
+        for backup in finished_backups(bucket, history.cluster):
             ahead = belongs_to(backup, history) and not last.known.contains(gtids_of(backup))
             if ahead and (difference := compare_backup(primary, self._credentials, backup).difference):
                 history = replace(history, foreign_backups=(*history.foreign_backups, backup.name))

@@ -42,7 +42,7 @@ class BaseFinder:
 
     def __init__(self, bucket: Bucket, cluster: str, namespace: str, keyring: Keyring, age_days: int) -> None:
         self._bucket, self._keyring = bucket, keyring
-        catalog = read_catalog(bucket, leftovers=False)
+        catalog = read_catalog(bucket, cluster, leftovers=False)
         bases = [each for each in catalog.of(cluster, namespace) if each.is_base and not each.foreign]
         self._name = bases[0].name if bases else ""
         self._obstacle = _obstacle(bases[0], catalog, keyring, age_days) if bases else "there was no base"

@@ -59,7 +59,7 @@ def _check_only_mirrors(cluster: ClusterHandle) -> list[Finding]:
     if cluster.name in declarations.missing([]):
         return []
     return check_mirrors(
-        absent_cluster(declarations, cluster.namespace, cluster.name), catalog_or_error(), only_pulled=True
+        absent_cluster(declarations, cluster.namespace, cluster.name), catalog_or_error(cluster.name), only_pulled=True
     )
 
 

@@ -148,7 +148,9 @@ class _Search:
         return restores[0].backup.rstrip("/").rpartition("/")[2]
 
     def _from_backup(self, name: str) -> Start:
-        backups = read_catalog(self._bucket, leftovers=False).of(self._options.from_cluster, self._location.namespace)
+        backups = read_catalog(self._bucket, self._options.from_cluster, leftovers=False).of(
+            self._options.from_cluster, self._location.namespace
+        )
         requested = [each for each in backups if each.name == name or (name == "latest" and not each.foreign)]
         backup = next(filter(_is_whole, requested), None)
         history = history_name_of(backup, self._archives) if backup else ""

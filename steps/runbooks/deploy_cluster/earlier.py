@@ -132,7 +132,7 @@ def _read_record(namespace: str, cluster: str, claims: Sequence[Object]) -> _Rec
     if not os.environ.get("S3_BUCKET"):
         return _Record(note=f"No bucket is configured, so {cluster} has no backup")
     with closing(Bucket.from_environment(connections=32)) as bucket:
-        backup = newest_backup(read_catalog(bucket, leftovers=False), cluster, namespace, claims)
+        backup = newest_backup(read_catalog(bucket, cluster, leftovers=False), cluster, namespace, claims)
         # Older backups lack this label, and archiving may have begun after the backup. A recorded "off" overrides it.
         labels = {BINLOGS_LABEL: "on"} if bucket.folders(f"{FOLDER}/{namespace}/{cluster}/") else {}
         if backup is None:

@@ -62,11 +62,11 @@ def start_protection(kube: Kube, cluster: Cluster) -> None:
         return
     try:
         with closing(Bucket.from_environment(connections=32)) as bucket:
-            earlier = read_catalog(bucket, leftovers=False).of(cluster.name, cluster.namespace)
+            earlier = read_catalog(bucket, cluster.name, leftovers=False).of(cluster.name, cluster.namespace)
         if earlier:
             return  # The user may be about to restore `latest`, which must not be a backup of the empty cluster.
         run_schedule_now(ClusterHandle(kube, cluster.name))
-        suffix = f"first-{cluster['metadata']['uid'][:5]}"
+        suffix = f"first-{cluster.uid[:5]}"
         create_run(kube, new_workflow(kube.get("workflowtemplates", BACKUP), cluster, suffix))
     except StepError as error:
         log("warning-given", message=f"{cluster.name} has no backup until its schedule runs: {error}")

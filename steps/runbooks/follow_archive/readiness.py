@@ -54,7 +54,7 @@ class Readiness:
 
 def _newest_first(source: Source) -> Iterator[Backup]:
     yield from recent_backups(source.bucket, source.extent.archive.history.cluster)
-    yield from finished_backups(source.bucket)
+    yield from finished_backups(source.bucket, source.extent.archive.history.cluster)
 
 
 def _newest_manifest(source: Source) -> Manifest:

@@ -95,11 +95,13 @@ class Mirror:
 
     def _read_backups(self) -> None:
         sides = self.sides
-        self.backups = read_catalog(sides.mirror, leftovers=False, installation="").of(sides.cluster, sides.namespace)
+        self.backups = read_catalog(sides.mirror, sides.cluster, leftovers=False, installation="").of(
+            sides.cluster, sides.namespace
+        )
 
     def _read_survey(self) -> BucketDifference:
         sides = self.sides
-        source = read_catalog(sides.source, leftovers=False)
+        source = read_catalog(sides.source, sides.cluster, leftovers=False)
         wanted = [each for each in source.of(sides.cluster, sides.namespace) if not each.foreign]
         wanted, foreign = recovery_sources(sides.source, source, wanted, True, None) if wanted else ([], set())
         self._read_backups()

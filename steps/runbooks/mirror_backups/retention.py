@@ -54,7 +54,7 @@ class Retention:
         self._verified = verified
         self._damaged = damaged
         self._without_binlogs: list[str] = []
-        self._catalog = read_catalog(sides.mirror, installation="")
+        self._catalog = read_catalog(sides.mirror, sides.cluster, installation="")
 
     def plan(self) -> PrunePlan:
         sides, catalog = self._sides, self._catalog

@@ -154,7 +154,7 @@ class ForcedPromotion(Promotion):
             raise _BadTarget(
                 f"the source's archive does not have {target.gtid}: copy the GTID from `tiphys binlogs list`"
             )
-        backups = finished_backups(source.bucket) if target.until else []
+        backups = finished_backups(source.bucket, extent.archive.history.cluster) if target.until else []
         try:
             number, reached, following = locate_target(extent, target, backups, source.keyring)
         except UncertainTime as error:

@@ -18,7 +18,7 @@ import click
 from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
 from steps.backups.catalog.idle_groups import idle_groups
 from steps.backups.catalog.leases import REMOVING, active_leases
-from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.listing import read_catalog, whole_catalog
 from steps.backups.catalog.model import Catalog
 from steps.backups.catalog.origin import OPERATOR_REQUESTS, cluster_of
 from steps.backups.catalog.retention import RetentionRules, RuleSource, decide
@@ -122,11 +122,11 @@ def prune_backups(options: PruneBackupsOptions) -> PruneBackupsOutputs:
     with closing(Bucket.from_environment(connections=32)) as bucket:
         removal_pending = any(cluster_of(marker.split("/")[1]) == cluster for marker in bucket.keys(f"{REMOVING}/"))
         finish_removals(bucket, cluster, namespace, dry_run)
-        catalog = read_catalog(bucket)
+        catalog = read_catalog(bucket, cluster)
         ownership = ownership_of(bucket, catalog, cluster, namespace, rules, owners)
         plan = make_plan(bucket, catalog, cluster, namespace, rules, ownership)
         if resource is None and not removal_pending and not bucket.folders(f"{BINLOGS}/{namespace}/{cluster}/"):
-            check_known(plan, catalog, cluster, namespace)
+            check_known(plan, whole_catalog(bucket, catalog), cluster, namespace)
         log_plan(plan)
         _warn_of_idle_groups(plan, catalog, dry_run)
         kept_after_all = [] if dry_run else apply(bucket, plan)

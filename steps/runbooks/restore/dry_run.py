@@ -4,6 +4,7 @@ from typing import Any
 
 from steps.backups.catalog.estimate import estimate_recovery
 from steps.backups.catalog.listing import finished_backups
+from steps.backups.catalog.origin import cluster_of
 from steps.backups.dump_format.manifest import NotADump
 from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.loading import state as restore_state
@@ -108,7 +109,7 @@ def _estimate(choice: BackupChoice[Any], name: str) -> list[str]:
     if choice.options.schemas or choice.options.tables:  # The size of a part of the backup is not in the catalog.
         return []
     try:
-        backups = finished_backups(choice.bucket)
+        backups = finished_backups(choice.bucket, cluster_of(name))
     except StepError as error:  # A named backup can be restored without the catalog.
         return [f"Estimated time: unknown. {error}"]
     backup = next((each for each in backups if each.name == name), None)

@@ -165,11 +165,13 @@ def _refuse_old_volumes(choice: BackupChoice[FindBackupOptions]) -> None:
 
 def _require_own_backups(choice: BackupChoice[FindBackupOptions], parameters: Parameters) -> None:
     """Ask for from-cluster if the new cluster's name has no backups, but other clusters have some."""
+    if read_catalog(choice.bucket, choice.cluster, leftovers=False).of(choice.cluster, choice.location.namespace):
+        return
     catalog = read_catalog(choice.bucket, leftovers=False)
     sources = list(
         dict.fromkeys(each.cluster for each in catalog.backups if each.namespace == choice.location.namespace)
     )
-    if not sources or choice.cluster in sources or catalog.unreadable:
+    if not sources or catalog.unreadable:
         return
     values = {**choice.new_cluster_arguments(), **parameters, "cluster": choice.cluster, "role": None}
     raise BadParameters(

@@ -76,7 +76,7 @@ def find_entry(bucket: Bucket, name: str, options: BackupSelection) -> Backup | 
         return None
     if name == "latest":
         namespace = options.location(options.namespace).namespace
-        backups = read_catalog(bucket, leftovers=False).latest(options.origin, namespace, physical=True)
+        backups = read_catalog(bucket, options.origin, leftovers=False).latest(options.origin, namespace, physical=True)
         return next((each for each in without_one_offs(bucket, backups) if not lacking_files(bucket, each.name)), None)
     try:
         return parse_backup(name, read_head(bucket, name))

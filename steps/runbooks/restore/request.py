@@ -180,7 +180,7 @@ def resolve(
         ours = _is_readable_by_name(bucket, folder)
     if not (ours and _is_partial(bucket, folder)):
         return RestoreRequest(source, folder if ours else backup, ours, _split_names(schemas), chosen)
-    catalog = read_catalog(bucket, leftovers=False)
+    catalog = read_catalog(bucket, cluster_of(folder), leftovers=False)
     found = parse_backup(folder, read_head(bucket, folder))
     siblings = [item for item in catalog.of(found.cluster, found.namespace) if not item.physical]
     if backup == "latest":

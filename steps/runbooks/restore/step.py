@@ -146,7 +146,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         options = self.options
         if self.backup == "latest" and options.chosen:
             # The result of a run has only the advice of its last step, and not that of find-backup.
-            catalog = read_catalog(self.bucket, leftovers=False)
+            catalog = read_catalog(self.bucket, options.origin, leftovers=False)
             warn_of_earlier_clusters(catalog, options.origin, self.location.namespace)
         if self.cloned and self.resource:
             is_partial = options.schemas or options.tables or options.replace

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from functools import cache
+from functools import partial
 
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.status.binlogs import BinlogStatus, read_recent_status
@@ -153,9 +153,9 @@ def _reconcile_archivers(kube: Kube, now: datetime) -> tuple[ScheduleBinlogsOutp
             runs.ensure_archiver(template)
     with _collecting(problems, "S3"), closing(Bucket.from_environment(connections=32)) as bucket:
         server_time(bucket)  # An outage is reported once, and not after a timeout for each cluster.
-        all_backups = cache(lambda: finished_backups(bucket))
         for runs in clusters:
             with _collecting(problems, runs.name):
+                all_backups = partial(finished_backups, bucket, runs.name)
                 if status := read_recent_status(bucket, runs.cluster, all_backups, now):
                     statuses.append(status)
                     runs.remove_silent_archivers(status)

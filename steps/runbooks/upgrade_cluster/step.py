@@ -341,7 +341,7 @@ def _request(kube: Kube, options: CheckUpgradeOptions | UpgradeClusterOptions, *
 def _preflight(
     kube: Kube, resource: Cluster, request: UpgradeRequest, workflow: str
 ) -> tuple[UpgradePlan, ClusterSnapshot]:
-    backups = None if request.backup_max_age is None else catalog_or_error()
+    backups = None if request.backup_max_age is None else catalog_or_error(resource.name)
     credentials = root_credentials(kube, resource)
     plan, snapshot = preflight(ClusterHandle(kube, resource.name, credentials), request, backups, workflow)
     if plan.needs_election and not plan.path.refused:

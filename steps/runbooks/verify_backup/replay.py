@@ -16,6 +16,7 @@ from steps.backups.binlogs.members import read_logs
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import finished_backups
 from steps.backups.catalog.model import Backup
+from steps.backups.catalog.origin import cluster_of
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.loading.rows import Target
@@ -58,7 +59,14 @@ def verify_replay(namespace: str, order: Path) -> VerifyReplayOutputs:
     scratch = Target(primary, credentials, is_only_server=request.servers == 1)
     options = CompareOptions(server=request.compare_server, parallel=request.parallel, rate_limit=request.rate_limit)
     with closing(request.location.open()) as bucket, read_lease(bucket, request.backup, request.run, lingers=True):
-        backup = next((candidate for candidate in finished_backups(bucket) if candidate.name == request.backup), None)
+        backup = next(
+            (
+                candidate
+                for candidate in finished_backups(bucket, cluster_of(request.backup))
+                if candidate.name == request.backup
+            ),
+            None,
+        )
         if backup is None:
             raise StepError(f"Backup {request.backup} was deleted during its verification. Verify a different backup.")
         live = partial(_live_cluster, kube, backup.cluster)

@@ -120,7 +120,7 @@ class NewCluster:
             StepError: Only physical backups match, and none of them can be restored into the requested cluster.
         """
         if backup == "latest":
-            found = read_catalog(self.bucket, leftovers=False).latest(
+            found = read_catalog(self.bucket, source_cluster, leftovers=False).latest(
                 source_cluster, source_namespace or self.kube.namespace, physical=True
             )
         else:

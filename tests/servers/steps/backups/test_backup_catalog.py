@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from steps.backups.catalog.json_head import head_of
-from steps.backups.catalog.listing import HEAD_BYTES, find_backup, finished_backups, read_catalog
+from steps.backups.catalog.listing import HEAD_BYTES, find_backup, finished_backups, read_catalog, whole_catalog
+from steps.backups.catalog.origin import cluster_of
 from steps.backups.dump_format.manifest import File, Manifest
 from steps.clients.s3.bucket import Bucket
 from steps.core.errors import BadParameters, StepError
@@ -70,6 +71,30 @@ def test_listing_reads_only_the_start_of_each_manifest(bucket: Bucket) -> None:
     assert [(entry.name, entry.rows, entry.size) for entry in backups] == [("small", 7, 2), ("big", 7, 20_000)]
     assert bucket.keys("backups/big/")["backups/big/tiphys.json"] > 100 * HEAD_BYTES
     assert sum(read) <= 2 * HEAD_BYTES
+
+
+def test_catalog_of_one_cluster_reads_nothing_of_other_clusters(bucket: Bucket) -> None:
+    own = ["demo-20260101-000000", "named-by-hand"]
+    others = [f"{cluster}-20260101-000000" for cluster in ("demo-2", "dem", "shop")]
+    for name in (*own, *others):
+        put(bucket, name, cluster_of(name) or "demo")
+        verified(bucket, name, "run", "PASS", "2026-01-02T00:00:00+00:00")
+    bucket.put("backups/shop-20260102-000000/tiphys.json", b"damaged")
+    bucket.put("backups/shop-20260103-000000/@.json", b"{}")
+    requested = []
+
+    def record(request, **_):
+        requested.append(request.url)
+
+    bucket.client.meta.events.register("before-send.s3", record)
+    try:
+        catalog = read_catalog(bucket, "demo")
+    finally:
+        bucket.client.meta.events.unregister("before-send.s3", record)
+    assert {backup.name: backup.verdict for backup in catalog.backups} == dict.fromkeys(own, "PASS")
+    assert not catalog.unreadable and not catalog.unfinished
+    assert requested and not [url for url in requested if "shop" in url or any(name in url for name in others)]
+    assert len(whole_catalog(bucket, catalog).backups) == 5
 
 
 def test_head_of_parses_json_truncated_at_any_byte() -> None:

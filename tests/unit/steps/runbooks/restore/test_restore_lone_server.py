@@ -49,5 +49,5 @@ def test_server_is_never_alone_again_after_a_failed_check(change, monkeypatch):
 )
 def test_archive_needs_logged_rows_only_after_backup_of_same_cluster(binlogs, cluster, day, alone, monkeypatch):
     backup = SimpleNamespace(cluster=cluster, begin=datetime(2026, 5, day, tzinfo=UTC))
-    monkeypatch.setattr(cloning, "finished_backups", lambda bucket: [backup])
+    monkeypatch.setattr(cloning, "finished_backups", lambda bucket, cluster: [backup])
     assert cloning.LoneServer(ClusterHandle(Namespace(binlogs=binlogs), "copy"), None).is_alone() is alone
