@@ -5,12 +5,19 @@ from typing import Any
 
 lazy import yaml
 
+from steps.core.yaml_limits import yaml_excess
+
 _SPACES = {"\t": "a tab", "\N{NO-BREAK SPACE}": "a no-break space"}
 _MERGE_KEY = "<<"
 
 
 def yaml_mistake(text: str) -> str:
-    """Describe the first repeated key or wrong kind of space, or return "". No value is quoted, as it may be secret."""
+    """Describe an exceeded limit, a repeated key or a wrong kind of space, or return "".
+
+    No value is quoted, because it may be secret.
+    """
+    if excess := yaml_excess(text):
+        return excess
     try:
         root = yaml.compose(text, yaml.BaseLoader)
     except yaml.MarkedYAMLError as error:
@@ -18,7 +25,7 @@ def yaml_mistake(text: str) -> str:
         # A no-break space makes a line a part of a plain scalar, so the parser may fail only on the next one.
         lines = list(enumerate(text.split("\n")))[max(last - 1, 0) : last + 1]
         return next(filter(None, (_wrong_space(line, number) for number, line in reversed(lines))), "")
-    except yaml.YAMLError, RecursionError:
+    except yaml.YAMLError:
         return ""
     return node_mistake(root)
 
@@ -34,7 +41,7 @@ def _wrong_space(text: str, line: int) -> str:
 
 
 def _mistakes(node: Any, visited: set[int]) -> Iterator[str]:
-    if node is None or node.id == "scalar" or id(node) in visited:  # An alias can refer to its own parent.
+    if node is None or node.id == "scalar" or id(node) in visited:
         return
     visited.add(id(node))
     if node.id == "sequence":

@@ -104,7 +104,7 @@ def parse_values(file: IO[str] | None) -> str:
         if mistake := yaml_mistake(text):
             raise click.UsageError(f"--values {file.name} is not valid YAML: {mistake}")
         values = yaml.safe_load(text)
-    except (yaml.YAMLError, UnicodeDecodeError) as error:
+    except (yaml.YAMLError, ValueError) as error:
         raise click.UsageError(f"--values {file.name} is not valid YAML: {error}") from error
     values = {} if values is None else values
     if problems := "".join(f"\n  {line}" for line in schema.violations(values, schema.installer_schema())):

@@ -9,6 +9,7 @@ from typing import Any
 lazy import yaml
 
 from steps.core.parameters import Parameter, spelling
+from steps.core.yaml_limits import yaml_excess
 from steps.core.yaml_mistakes import node_mistake, yaml_mistake
 from steps.orchestration.incidents.start import QUIET, REPORT
 from steps.runbooks.dispatch_alerts.rules import RULES, value_problem
@@ -73,11 +74,13 @@ def parse_settings(data: Mapping[str, str], rules: Rules) -> AlertSettings:
 
 
 def _entries(text: str, settings: AlertSettings) -> dict[str, Any]:
-
+    if excess := yaml_excess(text):
+        settings.reject(None, f"runbooks cannot be used, because {excess}")
+        return {}
     try:
         # BaseLoader keeps every scalar as text, so that 9.10 and `no` stay as they were typed.
         entries = yaml.load(text, yaml.BaseLoader) or {}
-    except (yaml.YAMLError, RecursionError) as error:
+    except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1}: {getattr(error, 'problem', '')})" if mark else ""
         cause = f" ({mistake})" if (mistake := yaml_mistake(text)) else where

@@ -8,6 +8,7 @@ from typing import Any
 lazy import yaml
 
 from steps.cluster.model.policy.mirror import declared_mirror
+from steps.core.yaml_limits import yaml_excess
 from steps.core.yaml_mistakes import yaml_mistake
 
 DOMAIN = "tiphys.dev/"
@@ -87,12 +88,13 @@ def parse_declaration(text: str) -> Declaration:
 
 
 def _parse(text: str) -> Declaration:
-
+    if excess := yaml_excess(text):
+        return Declaration(problems=[excess])
     declaration = Declaration()
     try:
         # Parse to YAML nodes, which preserve the original text of each scalar and make duplicate keys detectable.
         root = yaml.compose(text, yaml.BaseLoader)
-    except (yaml.YAMLError, RecursionError) as error:
+    except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1}: {getattr(error, 'problem', '')})" if mark else ""
         cause = f" ({mistake})" if (mistake := yaml_mistake(text)) else where
