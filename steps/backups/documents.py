@@ -20,7 +20,7 @@ def loads(file: str, content: bytes) -> dict[str, Any]:
     """Parse one JSON file of a backup. Raise `InvalidDump` if it does not contain a JSON object."""
     try:
         document = json.loads(content)
-    except ValueError as error:
+    except (ValueError, RecursionError) as error:
         raise InvalidDump(
             f"{file} is not valid JSON: {error}. The backup is damaged. Restore from a different backup."
         ) from error

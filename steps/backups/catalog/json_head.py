@@ -24,7 +24,7 @@ def head_of(content: bytes) -> dict[str, Any]:
                 break
             fields[str(key)] = value
             separator = ","
-    except ValueError, IndexError:
+    except ValueError, IndexError, RecursionError:
         pass
     return fields
 

@@ -51,6 +51,8 @@ from steps.core.timestamps import require_time
 
 HEAD_BYTES = 16 * 1024
 """Size of the first read of tiphys.json. The summary fields precede the tables and files."""
+MAX_HEAD_BYTES = 64 * 2**20
+"""The summary fields must end within this size. Up to 0.7.0, the row counts of all tables preceded some of them."""
 
 
 def read_catalog(
@@ -224,6 +226,8 @@ def read_head(bucket: Bucket, name: str) -> dict[str, Any]:
             return head
         if len(content) < size:
             return loads(MANIFEST, content)
+        if not head or size >= MAX_HEAD_BYTES:
+            raise InvalidDump(f"{MANIFEST} is damaged: its first {size:,} bytes do not describe a backup")
         size *= 8
 
 
@@ -275,7 +279,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             base=BaseReference.of(document),
             complete_until=freshness.parse_complete_until(document),
         )
-    except (KeyError, TypeError, ValueError) as error:
+    except (KeyError, TypeError, ValueError, OverflowError, RecursionError) as error:
         raise InvalidDump(f"{MANIFEST} is damaged: {type(error).__name__} {error}") from error
 
 

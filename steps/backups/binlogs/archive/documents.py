@@ -44,7 +44,7 @@ def decode[T](key: str, content: bytes, parse: Callable[[Document], T]) -> T:
         if document["format"] != FORMAT:
             raise DamagedArchive(f"{key} has format {document['format']!r}, expected {FORMAT}. Upgrade Tiphys.")
         return parse(document)
-    except (KeyError, TypeError, ValueError, AttributeError) as error:
+    except (KeyError, TypeError, ValueError, AttributeError, OverflowError, RecursionError) as error:
         raise DamagedArchive(f"{key} is damaged ({error!r}). Restore it from a copy of the bucket.") from error
 
 

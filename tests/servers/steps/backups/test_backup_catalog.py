@@ -97,6 +97,25 @@ def test_catalog_of_one_cluster_reads_nothing_of_other_clusters(bucket: Bucket) 
     assert len(whole_catalog(bucket, catalog).backups) == 5
 
 
+@pytest.mark.parametrize(
+    "damage",
+    [
+        lambda good: good.replace(b'"rows": 7', b'"rows": 1e999'),
+        lambda good: b'{"format": 1, "name": ' + b"[" * 200_000 + b"]" * 200_000 + b"}",
+        lambda good: bytes(2 * HEAD_BYTES),
+    ],
+    ids=["infinite", "deep", "zeros"],
+)
+def test_odd_manifest_costs_only_its_own_backup(bucket: Bucket, damage) -> None:
+    good, odd = "demo-20260101-000000", "demo-20260102-000000"
+    put(bucket, good)
+    put(bucket, odd)
+    key = f"backups/{odd}/tiphys.json"
+    bucket.put(key, damage(bucket.get(key)))
+    catalog = read_catalog(bucket)
+    assert ([backup.name for backup in catalog.backups], list(catalog.unreadable)) == ([good], [odd])
+
+
 def test_head_of_parses_json_truncated_at_any_byte() -> None:
     whole = {"a": 12, "b": 'x"},{', "c": None, "d": [1, {"e": 2}], "ü": 1.5, "f": {}}
     text = json.dumps(whole, indent=4, ensure_ascii=False).encode()
