@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from itertools import pairwise
 
 lazy import mysql.connector
 lazy from mysql.connector import errorcode
@@ -21,7 +22,7 @@ from steps.backups.loading.grants import needs_partial_revokes
 from steps.backups.loading.indexes import DeferredIndexes
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import SQL_MODE
-from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement, translate_error
+from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement, translate_error, unquoted
 from steps.cluster.state.operator.accounts import is_internal
 from steps.cluster.state.restores.scope import ExistingObjects, is_displaced_schema
 from steps.core.errors import StepError, Temporary
@@ -116,6 +117,11 @@ def create_views(connection: Connection, plan: RestorePlan, missing: MissingObje
         create(schema, view, view.ddl, missing)
 
 
+type _ViewKey = tuple[str, str]
+_QUOTED = re.compile(r"(?:`[^`]*`)+|'(?:[^'\\]|\\.)*+'", re.DOTALL)
+"""A name, or a string, in which a backtick has no meaning."""
+
+
 def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]]:
     """Return each view with its schema, ordered so that dependent views come before the views they use.
 
@@ -125,21 +131,28 @@ def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]
     views = {
         (schema.name, view.name.removeprefix(f"{schema.name}.")): view for schema in schemas for view in schema.views
     }
-    found: dict[tuple[str, str], None] = {}
+    users: dict[_ViewKey, list[_ViewKey]] = {key: [] for key in views}
+    for user, view in views.items():
+        for used in _possible_views(user[0], view.ddl) & views.keys() - {user}:
+            users[used].append(user)
+    # Dependencies are guessed from names and may appear to form a cycle, which a depth-first search tolerates.
+    ordered: list[_ViewKey] = []
+    visited: set[_ViewKey] = set()
+    pending = [(key, False) for key in reversed(views)]
+    while pending:
+        key, has_users_placed = pending.pop()
+        if has_users_placed:
+            ordered.append(key)
+        elif key not in visited:
+            visited.add(key)
+            pending += [(key, True), *((user, False) for user in reversed(users[key]))]
+    return [(key[0], views[key]) for key in ordered]
 
-    def visit(key: tuple[str, str], path: frozenset[tuple[str, str]]) -> None:
-        # Visit dependent views first, so that they come before this view in the result.
-        # Dependencies are guessed from names and may appear to form a cycle, so skip views that are already in `path`.
-        for other, view in views.items():
-            named = quoted(key[1]) in view.ddl and (other[0] == key[0] or quoted(key[0]) in view.ddl)
-            if named and other not in found and other not in path:
-                visit(other, path | {key})
-        found[key] = None
 
-    for key in views:
-        if key not in found:
-            visit(key, frozenset())
-    return [(key[0], views[key]) for key in found]
+def _possible_views(schema: str, definition: str) -> set[_ViewKey]:
+    """Return the schema and name of everything that a view's definition may refer to."""
+    names = [unquoted(text) for text in _QUOTED.findall(definition) if text.startswith("`")]
+    return {(schema, name) for name in names} | set(pairwise(names))
 
 
 def create_events(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:
