@@ -8,6 +8,7 @@ from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.tokens import Cursor, Name
 from steps.sql_import.reading import programs, tables
 from steps.sql_import.reading.model import (
+    MAX_DEFINITION_BYTES,
     Action,
     Alter,
     BadFile,
@@ -26,8 +27,6 @@ from steps.sql_import.reading.text import Text, resolved
 from steps.sql_import.reading.time_zone import TimestampColumns
 from steps.sql_import.reading.variables import Variables
 
-MAX_DEFINITION_BYTES = 1 << 20
-"""The limit for a statement other than INSERT. Its tokens take about 100 times as much memory."""
 KINDS = {"DATABASE": "schema", "SCHEMA": "schema"} | {
     word: word.lower() for word in ("TABLE", "VIEW", *programs.PROGRAMS)
 }

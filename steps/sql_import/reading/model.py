@@ -10,6 +10,8 @@ from steps.cluster.state.operator.accounts import is_internal
 from steps.core.errors import Refused
 
 MIB = 1 << 20
+MAX_DEFINITION_BYTES = MIB
+"""The limit for a statement that is turned into tokens, which take about 100 times as much memory."""
 DEFAULT_SQL_MODE = (
     "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,"
     "NO_ENGINE_SUBSTITUTION"

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cache
 
-from steps.sql_import.reading.model import MIB, BadFile, FileContents, Options, RawStatement
+from steps.sql_import.reading.model import MAX_DEFINITION_BYTES, MIB, BadFile, FileContents, Options, RawStatement
 from steps.sql_import.reading.repetition import zero_or_more
 from steps.sql_import.reading.rows import INSERT_HEAD, MAX_ROWS_BYTES, has_only_literals
 from steps.sql_import.reading.text import BLOCK_COMMENT, LINE_COMMENT, Text, quoted_pattern, resolved
@@ -25,6 +25,9 @@ _USE = rb"(?i)(?:use|\\u)[ \t]+(?:`([^`\n]+)`|([^\s`'\";]+?))(?=[ \t\r]*(?:\n|%b
 _MESSAGE = re.compile(rb"(?:\S*(?:mysqldump|mariadb-dump|mysqlpump)(?:\.exe)?|Warning|Enter password): ")
 _LINE_END = re.compile(rb";\r?\n")
 _SET = re.compile(rb"(?:/\*!\d*\s*)?SET\b", re.IGNORECASE)
+_CHANGES_QUOTING = re.compile(
+    rb"(?:sql_mode|character_set_client)`?\s*:?=|\b(?:NAMES|CHARSET)\s+'?\w+'?\s*(?:,|$|COLLATE)", re.IGNORECASE
+)
 _TRAILERS = [
     (re.compile(header, re.IGNORECASE), re.compile(trailer, re.IGNORECASE), name)
     for header, trailer, name in (
@@ -152,7 +155,8 @@ class _Splitter:
         if (end if complete else len(self.buffer)) - self.at > MAX_STATEMENT_BYTES:
             raise BadFile(
                 f"the statement is larger than {MAX_STATEMENT_BYTES // MIB} MiB, or a quote is not closed. "
-                "Dump the data again with fewer rows in each INSERT",
+                "Dump the data again with fewer rows in each INSERT. If a single row is that large, copy the data "
+                "from its server with migrate-in",
                 self.line,
             )
         if complete:
@@ -161,10 +165,7 @@ class _Splitter:
             if len(statement.sql) > _LOOKAHEAD:
                 self._read()  # This frees the large buffer.
             if _SET.match(statement.sql):
-                with suppress(BadFile):  # The survey reports it.
-                    session = self.variables.session
-                    sql = resolved(statement.sql, session.quoting, Options.server_version)
-                    self.variables.follow(Text.decode(sql, session))
+                self._follow_set(statement)
             return statement
         if self.buffer.startswith(b"\\", end) and (line_end := self.buffer.find(b"\n", end)) >= 0:
             self._take(end)
@@ -177,6 +178,20 @@ class _Splitter:
             )
         self._read()
         return RawStatement(self.line, b"")
+
+    def _follow_set(self, statement: RawStatement) -> None:
+        """Apply the settings that decide where the following statements end."""
+        if len(statement.sql) <= MAX_DEFINITION_BYTES:
+            with suppress(BadFile):  # The survey reports it.
+                session = self.variables.session
+                sql = resolved(statement.sql, session.quoting, Options.server_version)
+                self.variables.follow(Text.decode(sql, session))
+        elif _CHANGES_QUOTING.search(statement.sql):
+            raise BadFile(
+                "a SET statement of more than 1 MiB cannot change the SQL mode or the character set. "
+                "Move that to a statement of its own",
+                statement.line,
+            )
 
     def _check_line_end(self, line: bytes) -> None:
         """Refuse a comment or command that would hide the statements after a carriage return."""

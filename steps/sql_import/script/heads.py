@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from steps.clients.mysql.tokens import Name
 from steps.sql_import.reading import interpreter
-from steps.sql_import.reading.model import BadFile, FileContents, RawStatement
+from steps.sql_import.reading.model import MAX_DEFINITION_BYTES, BadFile, FileContents, RawStatement
 from steps.sql_import.reading.rows import INSERT_HEAD
 from steps.sql_import.reading.text import Text, resolved
 from steps.sql_import.reading.variables import Variables
@@ -38,7 +38,7 @@ def heads(statements: Iterable[RawStatement], found: FileContents) -> Iterator[H
         try:
             if insert := INSERT_HEAD.match(raw.sql):
                 sql = insert[0]
-            elif len(raw.sql) > interpreter.MAX_DEFINITION_BYTES:
+            elif len(raw.sql) > MAX_DEFINITION_BYTES:
                 sql = raw.sql[:200]
             else:
                 sql = resolved(raw.sql, session.quoting, found.options.server_version, keep_comments=True)

@@ -9,8 +9,17 @@ lazy import mysql.connector
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.tokens import Name
 from steps.sql_import.reading import model, programs, rows, tables
-from steps.sql_import.reading.interpreter import KINDS, MAX_DEFINITION_BYTES
-from steps.sql_import.reading.model import BadFile, FileContents, Key, Note, NotPlain, RawStatement, key_of
+from steps.sql_import.reading.interpreter import KINDS
+from steps.sql_import.reading.model import (
+    MAX_DEFINITION_BYTES,
+    BadFile,
+    FileContents,
+    Key,
+    Note,
+    NotPlain,
+    RawStatement,
+    key_of,
+)
 from steps.sql_import.reading.text import Text
 from steps.sql_import.reading.variables import without_server_settings
 from steps.sql_import.script.heads import Head, heads

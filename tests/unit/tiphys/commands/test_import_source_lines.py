@@ -30,3 +30,24 @@ def test_other_folders_and_cycles_are_refused(tmp_path, name, message):
     (folder / "main.sql").write_text(f"DO 1;\nsource {name}\n")
     with pytest.raises(ToolError, match=f"line 2: .*{message}"):
         text_of(folder / "main.sql")
+
+
+def chain(folder, levels, commands):
+    """Write files that each include the next one several times, and return the outermost."""
+    (folder / "0.sql").write_text("DO 1;")
+    for level in range(1, levels + 1):
+        (folder / f"{level}.sql").write_text(f"source {level - 1}.sql\n" * commands)
+    return folder / f"{levels}.sql"
+
+
+def test_includes_within_the_limits_are_expanded(tmp_path):
+    assert text_of(chain(tmp_path, 16, 1)).count(b"DO 1;") == 1
+    assert text_of(chain(tmp_path, 3, 3)).count(b"DO 1;") == 27
+
+
+@pytest.mark.parametrize(
+    ("levels", "commands", "message"), [(17, 1, "more than 16 deep"), (10, 10, "more than 50,000 source commands")]
+)
+def test_too_many_includes_are_refused_before_any_text_is_sent(tmp_path, levels, commands, message):
+    with pytest.raises(ToolError, match=message):
+        next(sql_text(chain(tmp_path, levels, commands), lambda _size: None))
