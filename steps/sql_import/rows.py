@@ -16,6 +16,7 @@ lazy import mysql.connector
 from steps.clients.mysql.connection import query
 from steps.clients.mysql.tokens import Name
 from steps.core.errors import StepError
+from steps.sql_import.joining import join_rows
 from steps.sql_import.reading.model import MIB, Rows
 from steps.sql_import.statements import StagingSession
 
@@ -111,9 +112,8 @@ class RowLoader:
         session = self._sessions[number]
         for attempts_left in reversed(range(ATTEMPTS)):
             query(session.connection, "DO LAST_INSERT_ID(0)")
-            query(session.connection, "START TRANSACTION")
             try:
-                warnings = sum(map(session.run, batch))
+                warnings = _start_transaction_with(session, batch)
                 break
             except mysql.connector.Error as error:
                 if error.errno != DEADLOCK or not attempts_left:
@@ -127,6 +127,19 @@ class RowLoader:
         query(session.connection, "COMMIT")
         self._warnings[number][batch[0].name] += warnings
         return generated
+
+
+def _start_transaction_with(session: StagingSession, batch: Sequence[Rows]) -> int:
+    """Insert a batch without committing it, and return the number of warnings."""
+    joined = join_rows(session, batch)
+    query(session.connection, "START TRANSACTION")
+    if joined:
+        if session.runs_cleanly(joined):
+            return 0
+        # Singly, an error has its line. Outside strict mode, NULL for a NOT NULL column is also an error only then.
+        query(session.connection, "ROLLBACK")
+        query(session.connection, "START TRANSACTION")
+    return sum(map(session.run, batch))
 
 
 def _common_form(batch: Sequence[Rows]) -> bytes | None:

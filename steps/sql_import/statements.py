@@ -12,7 +12,7 @@ from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
 from steps.backups.swap.staging import TemporaryNames
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement
-from steps.clients.mysql.tokens import Token, replace_tokens, tokenize
+from steps.clients.mysql.tokens import Name, Token, replace_tokens, tokenize
 from steps.core.errors import StepError
 from steps.sql_import.reading.model import Action, Rows, Session
 
@@ -84,6 +84,22 @@ class StagingSession:
 
     def run(self, action: Action) -> int:
         """Run a statement, and return its number of warnings. Raise Rejected if it fails."""
+        count = self._send(action)
+        return count if count and value_warnings(self.connection, count) else 0
+
+    def runs_cleanly(self, action: Action) -> bool:
+        """Run a statement, and return whether the server has accepted it without any warning."""
+        try:
+            return not self._send(action)
+        except Rejected:
+            return False
+
+    def columns(self, table: Name) -> dict[str, str]:
+        """Return the attributes of each column of a staged table, as in the field Extra of SHOW COLUMNS."""
+        staged = f"{quoted(self._staging[table.schema])}.{quoted(table.table)}"
+        return {str(row[0]): str(row[5]) for row in query(self.connection, f"SHOW COLUMNS FROM {staged}")}
+
+    def _send(self, action: Action) -> int:
         schema = self._staging.get(action.session.schema) or self._staging[action.name.schema]
         try:
             if self._current != (action.session, schema):
@@ -91,8 +107,7 @@ class StagingSession:
                 self.connection.cmd_query(f"USE {schema}")
                 self._current = action.session, schema
             sql = redirected(action, self._staging, self._fold_case)
-            count = int(self.connection.cmd_query(sql)["warning_count"])
-            return count if count and value_warnings(self.connection, count) else 0
+            return int(self.connection.cmd_query(sql)["warning_count"])
         except mysql.connector.Error as error:
             if not refuses_statement(error) and error.errno not in _ACCESS_DENIED:
                 raise

@@ -334,3 +334,44 @@ def test_indexes_of_a_table_that_could_fill_tmpdir_are_not_deferred(group, bucke
     monkeypatch.setattr(staging, "MAX_BYTES", 9)
     monkeypatch.setattr(staging, "log", lambda *_, **__: pytest.fail("the index was deferred"))
     import_text(bucket, group, INDEXED["kind"] + ROWS["kind"], schema="shop")
+
+
+def single_rows(*rows, table=TABLE):
+    start = f"SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO';\nCREATE DATABASE shop;\nUSE shop;\n{table}"
+    return start + "".join(f"INSERT INTO t VALUES ({row});\n" for row in rows)
+
+
+@pytest.fixture
+def inserts(monkeypatch):
+    """The INSERT statements that the import has sent."""
+    sent, redirected = [], statements.redirected
+
+    def record(action, *arguments):
+        if action.sql.startswith(b"INSERT"):
+            sent.append(action.sql)
+        return redirected(action, *arguments)
+
+    monkeypatch.setattr(statements, "redirected", record)
+    return sent
+
+
+def test_statements_with_one_row_share_a_request(group, bucket, sql, inserts):
+    import_text(bucket, group, single_rows(*(f"{number}, {-number}" for number in range(1, 101))))
+    assert sql("SELECT COUNT(*), SUM(id + n) FROM shop.t") == [(100, 0)] and len(inserts) == 1
+
+
+@pytest.mark.variation
+def test_generated_keys_are_those_of_single_statements(group, bucket, sql):
+    text = single_rows("NULL, 1", "2, 2", *["NULL, 3"] * 10, "13, 4")
+    import_text(bucket, group, text)
+    imported = contents(group[0].address, "shop")
+    sql("DROP DATABASE shop")
+    run_client("mysql", group[0].address, input=text.encode())
+    assert imported == contents(group[0].address, "shop")
+
+
+@pytest.mark.parametrize("bad", ["20, NULL", pytest.param("1, 1", marks=pytest.mark.variation)])
+def test_bad_row_among_single_rows_fails_with_its_line(group, bucket, sql, bad):
+    table = "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL);\n"
+    with pytest.raises(StepError, match="rejected line 14 of the file"):
+        import_text(bucket, group, single_rows(*(f"{number}, 0" for number in range(1, 10)), bad, table=table))
