@@ -11,11 +11,11 @@ from typing import Any
 
 from lupa.lua51 import LuaError, LuaMemoryError, LuaRuntime, lua_type
 
-MEMORY_BYTES = 16 * 1024 * 1024
-INSTRUCTIONS = 2_000_000
+MEMORY_BYTES = 64 * 1024 * 1024
+INSTRUCTIONS = 10_000_000
 """Maximum number of Lua instructions per script run.
 
-Reaching the limit takes a few tens of milliseconds. Tiphys's filters need only a few thousand instructions.
+Argo Events has no such limits, so they must allow the 2 MiB of alerts that the webhook accepts.
 """
 
 _HARNESS = """

@@ -59,6 +59,15 @@ def test_storm_from_grafana_starts_one_small_run(gateway, kube):
     assert arguments_of(run)["alerts"].count(";") == 500
 
 
+def test_storm_of_nearly_the_largest_size_is_accepted(gateway, kube):
+    labels = ({"alertname": f"A{n}", "namespace": "tiphys", "pod": f"other{n}-0"} for n in range(12_000))
+    body = {"alerts": [{"status": "firing", "labels": each, "startsAt": "2027-01-01T00:00:00Z"} for each in labels]}
+    name = call(gateway.webhook_port, "/alertmanager", body).json["workflow"]
+    arguments = arguments_of(eventually(lambda: kube.find("workflows", name)))
+    kube.delete("workflows", name)
+    assert arguments["alerts"].count(";") + int(arguments["omitted"]) == 12_000
+
+
 def test_storm_and_repeats_from_alertmanager_give_one_report_and_no_dead_letter(gateway, kube, tmp_path):
     labels = [{"alertname": f"Storm{n}", "namespace": "tiphys", "pod": f"db-{n % 3}"} for n in range(500)]
     with alertmanager(tmp_path, gateway.webhook_port, TOKEN) as post:
