@@ -53,11 +53,12 @@ class Poll:
     Each item is the number of seconds since the iterator was created. There is always at least one attempt. Iteration
     stops after the first attempt that ends at or after the deadline. If `max_interval` is greater than `interval`, the
     interval doubles after each sleep until it reaches `max_interval`.
+    A loop can also set `interval` for its next sleep.
     """
 
     def __init__(self, deadline: float, interval: float, max_interval: float = 0.0) -> None:
         self.deadline = deadline
-        self._interval = interval
+        self.interval = interval
         self._max_interval = max(interval, max_interval)
         self._started = now()
         self._attempted = False
@@ -73,8 +74,8 @@ class Poll:
         return now() >= self.deadline
 
     def _next_interval(self) -> float:
-        interval = self._interval
-        self._interval = min(interval * 2, self._max_interval)
+        interval = self.interval
+        self.interval = min(interval * 2, self._max_interval)
         return interval
 
     def __iter__(self) -> Self:

@@ -1,6 +1,7 @@
 """The steps' Kubernetes client, with the kubeconfig of the command line and advice for a person in its errors."""
 
 import copy
+import heapq
 import os
 import re
 from collections.abc import Iterator, Mapping
@@ -142,15 +143,20 @@ class UserClient(Kube):
             return self.get("workflows", safe(name, "run"))
         except NotFound as error:
             try:
-                runs = self.all("workflows")
+                recent = self.newest_workflows(5)
             except Forbidden:
                 raise NotFound(
                     f"no run {name} in namespace {self.namespace}, and you do not have permission to list runs"
                 ) from error
-            recent = sorted(runs, key=lambda run: str(run["metadata"].get("creationTimestamp")))
-            names = [name_of(run) for run in recent[-5:]]
+            names = [name_of(run) for run in reversed(recent)]
             hint = f"the newest are: {', '.join(names)}" if names else "it has no runs yet; see `tiphys submit --help`"
             raise NotFound(f"no run {name} in namespace {self.namespace}; {hint}") from error
+
+    def newest_workflows(self, limit: int) -> list[Object]:
+        """Return up to `limit` Workflows, newest first."""
+        return heapq.nlargest(
+            limit, self.each("workflows"), key=lambda run: run["metadata"].get("creationTimestamp") or ""
+        )
 
     def template(self, name: str) -> Object:
         try:

@@ -50,7 +50,7 @@ runbooks.name = "runbooks"
 @cluster_options
 def runs(cluster: UserClient, limit: int, output: str | None) -> None:
     """List the newest runs, with phase, age and verdict."""
-    workflows = cluster.all("workflows")
+    workflows = cluster.newest_workflows(limit)
     rows = run_rows(workflows, limit, waits=read_waits(cluster, workflows))
     if output == "json":
         click.echo(json.dumps(rows, indent=2))

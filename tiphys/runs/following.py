@@ -44,7 +44,9 @@ from tiphys.runs.step_messages import StepMessages
 from tiphys.runs.undelivered import require_no_letter
 from tiphys.runs.wrapping import fitted
 
-POLL_SECONDS = 0.4
+POLL_SECONDS, MAX_POLL_SECONDS = 0.4, 5.0
+IDLE_SHARE = 0.05
+"""The pause between reads, as a share of the time for which the run has not changed."""
 LETTER_SECONDS = 3.0
 """Time before a dead letter explains a missing run. A corrected event may have reused the key of a rejected one."""
 FAILED = ("Failed", "Error")
@@ -100,15 +102,17 @@ def follow(
         StepError: The run did not end in time, or the API server was unreachable for too long.
     """
     seconds = math.inf if timeout is None else timeout
-    last_response = 0.0
+    last_response = last_change = 0.0
     workflow: Object | None = None
     step_messages = StepMessages(cluster)
     display: Display = LiveTree(verbose) if sys.stderr.isatty() else ChangeLines(verbose)
     try:
-        for elapsed in poll(seconds, interval=POLL_SECONDS):
+        for elapsed in (attempts := poll(seconds, interval=POLL_SECONDS)):
             try:
-                workflow = cluster.workflow(name)
+                previous, workflow = workflow, cluster.workflow(name)
                 last_response = elapsed
+                last_change = last_change if workflow == previous else elapsed
+                attempts.interval = min(max(POLL_SECONDS, IDLE_SHARE * (elapsed - last_change)), MAX_POLL_SECONDS)
                 if check and phase_of(workflow) in OVER:
                     check(workflow)
                 step_messages.poll(workflow)

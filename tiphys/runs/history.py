@@ -24,7 +24,7 @@ def read_history(
     cluster: UserClient, only: str | None, limit: int, endpoint: str | None
 ) -> tuple[list[Entry], list[str]]:
     """Return the newest changes, and the reasons why some may be missing. A stored record replaces its Workflow's."""
-    runs = [run for run in map(Run, cluster.all("workflows")) if is_change(run) and only in (None, run.cluster)]
+    runs = (run for run in map(Run, cluster.each("workflows")) if is_change(run) and only in (None, run.cluster))
     entries = {record.key: (record, False) for record in map(record_of, runs)}
     problems: list[str] = []
 

@@ -5,6 +5,7 @@ from contextlib import suppress
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.errors import Forbidden, NotFound, Unreachable
+from steps.clients.kube.pods import name_of
 from steps.core.text import wrapped
 from steps.runbooks.reap.dead_letters import DROPPED, LABEL, DeadLetter, dropped_count, matches_run, read
 from tiphys.clients.user import UserClient
@@ -19,7 +20,8 @@ def dead_letters(cluster: UserClient, namespace: str = "") -> list[DeadLetter]:
     """
     kube = cluster.within(namespace or cluster.namespace)
     letters = [read(item) for item in kube.all("configmaps", LABEL)]
-    runs = kube.all("workflows") if letters else []
+    requested = {item.workflow for item in letters}
+    runs = [run for run in kube.each("workflows") if name_of(run) in requested] if letters else []
     lost = [item for item in letters if not any(matches_run(item, run) for run in runs)]
     return sorted(lost, key=lambda item: (item.since, item.name))
 

@@ -2,7 +2,7 @@
 
 import json
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -55,6 +55,8 @@ STANDARD_RESOURCES = {
 CLUSTER_WIDE = ("nodes", "namespaces", "persistentvolumes", "selfsubjectaccessreviews")
 PAGE = 250
 """Page size for lists that may be long."""
+SMALL_PAGE = 100
+"""A page of Workflows, which take about 0.2 MiB of memory each."""
 _START_SECONDS = 60.0
 """Time for which a new step waits for its network. A service mesh's proxy can start after the step."""
 
@@ -131,12 +133,19 @@ class KubeApi:
         """
         path = f"{self.resources[resource]}/{resource}"
         query = without_empty(limit=str(page), fieldSelector=fields)
-        items: list[Object] = []
+        return list(self._paged(path, f"list {resource} in all namespaces", query))
+
+    def each(self, resource: str, labels: str = "") -> Iterator[Object]:
+        """Like `all`, but unsorted and with only one page in memory. Use it for long lists of large objects."""
+        query = without_empty(limit=str(SMALL_PAGE), labelSelector=labels)
+        return self._paged(self.path(resource), f"list {resource} in namespace {self.namespace}", query)
+
+    def _paged(self, path: str, action: str, query: dict[str, str]) -> Iterator[Object]:
         while True:
-            response = self._call("GET", path, f"list {resource} in all namespaces", query=query)
-            items += response.get("items") or []
+            response = self._call("GET", path, action, query=query)
+            yield from response.get("items") or []
             if not (token := (response.get("metadata") or {}).get("continue")):
-                return items
+                return
             query["continue"] = str(token)
 
     def may(

@@ -10,7 +10,7 @@ from rich.console import Console, Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from steps.clients.kube.workflows import nodes_of
+from steps.clients.kube.workflows import NOT_COMPLETED, nodes_of
 from steps.core.timestamps import parse_time
 from tiphys.argo.nodes import waits_for
 from tiphys.local.api.client import Kube
@@ -82,7 +82,7 @@ async def gather(settings: Settings) -> dict[str, Any]:
             status["nodes"] = [node_row(node) for node in await kube.list("nodes")]
             clusters = await kube.list("innodbclusters")
             status["clusters"] = [cluster_row(cluster) for cluster in clusters]
-            workflows = await kube.list("workflows")
+            workflows = await kube.list("workflows", labels=NOT_COMPLETED)
             status["workflows"] = [workflow_row(workflow) for workflow in workflows if is_running(workflow)]
         except ApiError as error:
             status["problems"].append(f"A request to the API server failed: {error.message}")
@@ -129,7 +129,7 @@ async def active_runs(settings: Settings, seconds: float = 3.0) -> list[str]:
     """
     try:
         async with asyncio.timeout(seconds), Kube.from_home(settings.home) as kube:
-            return interrupted(await kube.list("workflows"))
+            return interrupted(await kube.list("workflows", labels=NOT_COMPLETED))
     except ApiError, TimeoutError, OSError:
         return []
 
