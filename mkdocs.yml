@@ -57,7 +57,6 @@ nav:
       - install.md
       - helm.md
       - platforms.md
-      - teams.md
       - s3.md
       - backup-volume.md
       - shared-bucket.md

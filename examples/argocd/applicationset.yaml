@@ -12,7 +12,7 @@ spec:
     - list:
         elements:
           - namespace: orders
-            # "true" allows drain drills. See docs/teams.md#node-permissions.
+            # "true" allows drain drills. See docs/install.md#node-permissions.
             nodePermissions: "false"
             eventsNamespace: ""
           - namespace: payments

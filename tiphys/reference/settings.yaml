@@ -196,7 +196,7 @@
     profiles: The [profiles](deploy.md#profiles) of new clusters, by name.
     argo.instanceID: The [instance ID](install.md#argos-settings) of Argo's controller.
     delegation.enabled: "`true` adds the policy and the Roles of [delegation](access.md#upgrades-and-removal)."
-    nodePermissions.enabled: "`true` grants the [node permissions](teams.md#node-permissions). Read their warning first."
+    nodePermissions.enabled: "`true` grants the [node permissions](install.md#node-permissions). Read their warning first."
     events.enabled: "`true` installs the [webhook](webhook.md), which needs Argo Events."
     events.namespace: The namespace of a [shared bus](webhook.md#a-shared-bus). By default, the chart creates a bus.
     events.existingSecret: Another name for the Secret with the webhook's token.
