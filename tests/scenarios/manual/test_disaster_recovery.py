@@ -33,7 +33,7 @@ def run_script(platform, folder, script):
 
 
 def test_restore_from_a_pushed_mirror(tmp_path):
-    create_key, *recovery = commands_of("disaster-recovery.md")
+    _promotion, create_key, *recovery = commands_of("disaster-recovery.md")
     with local_platform() as platform, local_second_bucket(platform.kube) as secret:
         run = partial(run_script, platform, tmp_path)
         offsite = platform.kube.secret(secret)
