@@ -27,8 +27,8 @@ from steps.backups.documents import InvalidDump, loads
 from steps.backups.dump_format import freshness
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import (
-    FORMAT,
     FORMATS,
+    KNOWN_FORMATS,
     MANIFEST,
     PHYSICAL,
     BaseReference,
@@ -250,7 +250,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
     """
     is_physical = is_physical_manifest(document)
     if document.get("format") not in FORMATS and not is_physical:
-        raise InvalidDump(f"{MANIFEST} has format {document.get('format')!r}, but Tiphys reads only up to {FORMAT}")
+        raise InvalidDump(f"{MANIFEST} has format {document.get('format')!r}, but Tiphys reads only {KNOWN_FORMATS}")
     check_name(document, backup_prefix(name))
     try:
         rows = document["rows"]

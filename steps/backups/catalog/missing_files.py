@@ -45,7 +45,7 @@ def _compare_with_manifest(source: S3Source) -> tuple[str, BaseReference | None]
         manifest = Manifest.parse(source.bucket.get(source.prefix + MANIFEST), physical=True)
     except InvalidDump:
         return "", None  # The restore reports a damaged manifest when it opens the backup.
-    files, sizes = manifest.files, source.files()
+    files, sizes = manifest.objects, source.objects()
     lacking = ""
     if missing := [file for file, entry in files.items() if sizes.get(file) != entry.size]:
         lacking = f"{len(missing)} of its {len(files)} files, such as {missing[0]} (missing or of the wrong size)"

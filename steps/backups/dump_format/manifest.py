@@ -2,11 +2,12 @@
 
 import io
 import json
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
-from typing import Any
+from typing import Any, NamedTuple
 
 from steps.backups.documents import InvalidDump, dumps, loads
 from steps.backups.dump_format import freshness
@@ -17,13 +18,13 @@ from steps.core.errors import Refused
 from steps.core.timestamps import require_time
 
 MANIFEST = "tiphys.json"
-FORMAT = 2
-"""The highest supported manifest format of a dump.
+LIBRARIES_FORMAT, PACKED_FORMAT = 2, 5
+FORMATS = (1, LIBRARIES_FORMAT, PACKED_FORMAT)
+"""The manifest formats of a dump. Each dump has the lowest that fits it.
 
-Backups without libraries are written as format 1. Backups with libraries need format 2, because a format 1 reader would
-restore them without their routines and events.
+A reader of format 1 would restore a dump that has libraries without its routines and events.
 """
-FORMATS = (1, FORMAT)
+KNOWN_FORMATS = "dumps of the formats 1, 2 and 5"
 PHYSICAL, PHYSICAL_FORMAT = "physical", 3
 """The `method` and `format` values in the manifest of a physical backup.
 
@@ -44,9 +45,16 @@ class NotADump(Refused):
         )
 
 
+class Position(NamedTuple):
+    """The place of a file in a pack (see :mod:`steps.backups.dump_format.packs`)."""
+
+    pack: str
+    offset: int
+
+
 @dataclass(frozen=True, slots=True)
 class File:
-    """The manifest entry for one file of a backup. The fields after `sha256` are set only for chunks.
+    """The manifest entry for one file of a backup. The fields from `rows` to `data_blake3` are set only for chunks.
 
     Attributes:
         size: Size of the stored object, in bytes.
@@ -57,6 +65,7 @@ class File:
         keys: Primary key range (see `KeyRange` in `dump_format.key_ranges`). It is None if the table has no
             primary key or another tool wrote the chunk.
         data_blake3: Hex digest of the uncompressed rows, if it was recorded instead of `data_sha256`.
+        position: Where the file is, if it has no object of its own.
     """
 
     size: int
@@ -66,6 +75,7 @@ class File:
     data_sha256: str | None = None
     keys: dict[str, Any] | None = None
     data_blake3: str | None = None
+    position: Position | None = None
 
     @property
     def is_comparable(self) -> bool:
@@ -110,6 +120,7 @@ class Manifest:
         tables: Row count by schema and table.
         keyless: Tables without a key, as ``schema.table``. Group Replication rejects their rows.
         files: Entry for every file of the backup except the manifest, by name.
+        packs: Entry for every pack, by name.
         method: "tiphys", "physical" or "operator". An operator dump may have no row counts.
         encryption: Encryption parameters, or None if the backup is not encrypted.
         program: Name and version of the program that wrote the manifest.
@@ -161,6 +172,12 @@ class Manifest:
     base_reason: str = ""
     complete_until: datetime | None = None
     behind: str = ""
+    packs: dict[str, File] = field(default_factory=dict)
+
+    @property
+    def objects(self) -> dict[str, File]:
+        """The entries of what is stored in the backup's folder: the packs, and the files that are in none."""
+        return {name: file for name, file in self.files.items() if file.position is None} | self.packs
 
     @property
     def data_time(self) -> datetime:
@@ -197,7 +214,9 @@ class Manifest:
             return DIFFERENTIAL_FORMAT
         if self.physical:
             return PHYSICAL_FORMAT
-        return FORMAT if any(file.endswith(".libraries.sql") for file in self.files) else 1
+        if self.packs:
+            return PACKED_FORMAT
+        return LIBRARIES_FORMAT if any(file.endswith(".libraries.sql") for file in self.files) else 1
 
     @property
     def mycnf(self) -> str:
@@ -241,6 +260,7 @@ class Manifest:
                 **({"settings": self.settings.to_json()} if self.settings.variables else {}),
                 **({"innodbCluster": self.cluster_spec} if self.cluster_spec else {}),
                 **({PHYSICAL: self.physical} if self.physical else {}),
+                **({"packs": {name: _file_to_json(pack) for name, pack in self.packs.items()}} if self.packs else {}),
             }
         )
         # Serialize the file entries one at a time, because doing it in one call needs 300 MiB for 30,000 tables.
@@ -269,22 +289,11 @@ class Manifest:
             raise NotADump(document.get("name"))
         if document.get("format") not in FORMATS and not is_physical:
             raise InvalidDump(
-                f"{MANIFEST} has format {document.get('format')!r}, but this version of Tiphys reads only up to "
-                f"{FORMAT}. Use the version that created the backup, or a newer one."
+                f"{MANIFEST} has format {document.get('format')!r}, but this version of Tiphys reads only "
+                f"{KNOWN_FORMATS}. Use the version that created the backup, or a newer one."
             )
         try:
-            files = {
-                str(name): File(
-                    int(entry["bytes"]),
-                    str(entry["sha256"]),
-                    entry.get("rows"),
-                    entry.get("dataBytes"),
-                    entry.get("dataSha256"),
-                    entry.get("keys"),
-                    entry.get("dataBlake3"),
-                )
-                for name, entry in document["files"].items()
-            }
+            files = _parse_files(document["files"])
             text_fields = ("name", "cluster", "namespace", "server", "pod", "begin", "end")
             manifest = cls(
                 **{key: str(document[key]) for key in text_fields},
@@ -311,12 +320,14 @@ class Manifest:
                 base_reason=str(document.get("baseReason") or ""),
                 complete_until=freshness.parse_complete_until(document),
                 behind=str(document.get("behind") or ""),
+                packs=_parse_files(document.get("packs") or {}),
             )
-        except (KeyError, TypeError, ValueError, AttributeError) as error:
+        except (KeyError, TypeError, ValueError, AttributeError, OverflowError) as error:
             raise InvalidDump(
                 f"{MANIFEST} is damaged: {type(error).__name__} {error}. Restore from a different backup."
             ) from error
-        if (None if is_physical else manifest.rows, manifest.size) != (document.get("rows"), document.get("bytes")):
+        totals = (None if is_physical else manifest.rows, manifest.size)
+        if totals != (document.get("rows"), document.get("bytes")) or not _fills_packs(manifest):
             raise InvalidDump(
                 f"{MANIFEST} is damaged: its totals do not match its tables and files. Restore from a different backup."
             )
@@ -343,6 +354,31 @@ def is_physical_manifest(document: Mapping[str, Any]) -> bool:
     return document.get("format") in (PHYSICAL_FORMAT, DIFFERENTIAL_FORMAT) and "gtidAfter" in document
 
 
+def _fills_packs(manifest: Manifest) -> bool:
+    """Return whether the packed files add up to exactly the listed packs."""
+    sizes = Counter[str]()
+    for file in manifest.files.values():
+        if file.position:
+            sizes[file.position.pack] += file.size
+    return dict(sizes) == {name: pack.size for name, pack in manifest.packs.items()}
+
+
+def _parse_files(entries: Mapping[str, Any]) -> dict[str, File]:
+    return {
+        str(name): File(
+            int(entry["bytes"]),
+            str(entry["sha256"]),
+            entry.get("rows"),
+            entry.get("dataBytes"),
+            entry.get("dataSha256"),
+            entry.get("keys"),
+            entry.get("dataBlake3"),
+            Position(str(entry["pack"]), int(entry["offset"])) if "pack" in entry else None,
+        )
+        for name, entry in entries.items()
+    }
+
+
 def _file_to_json(file: File) -> dict[str, Any]:
     entry: dict[str, Any] = {"bytes": file.size, "sha256": file.sha256}
     optional = {
@@ -351,5 +387,6 @@ def _file_to_json(file: File) -> dict[str, Any]:
         "dataSha256": file.data_sha256,
         "dataBlake3": file.data_blake3,
         "keys": file.keys,
+        **(file.position._asdict() if file.position else {}),
     }
     return entry | {name: value for name, value in optional.items() if value is not None}

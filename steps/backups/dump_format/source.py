@@ -10,7 +10,9 @@ from pathlib import Path
 from typing import Protocol
 
 from steps.backups.documents import loads
-from steps.backups.dump_format.manifest import MANIFEST, check_name
+from steps.backups.dump_format.manifest import MANIFEST, Manifest, check_name
+from steps.backups.dump_format.packs import PREFIX as PACK_PREFIX
+from steps.backups.dump_format.packs import PackReader
 from steps.backups.encryption import (
     HEADER_BYTES,
     HOW_TO_ACCEPT,
@@ -74,6 +76,18 @@ class _DecryptingSource:
         self._manifest: bytes | None = None
         self._cipher: Cipher | None = None
         self._headers: dict[str, bytes] = {}
+        self._packs: PackReader | None = None
+
+    def files(self) -> Mapping[str, int]:
+        """Return the stored size of each file. If the dump has packs, this needs its key."""
+        objects = self.objects()
+        if any(name.startswith(PACK_PREFIX) for name in objects):
+            self._manifest_and_cipher()
+        return self._packs.sizes(objects) if self._packs else objects
+
+    def objects(self) -> Mapping[str, int]:
+        """Return the size of each object in the dump's folder."""
+        raise NotImplementedError
 
     def open(self, name: str) -> Stream:
         """Open a file, decrypting it if necessary. Raise StepError if the file or its encryption key is missing."""
@@ -85,13 +99,13 @@ class _DecryptingSource:
             self._check_plain_allowed()
         if name == MANIFEST:
             return io.BytesIO(manifest)
-        stored = self._open(name)
+        stored = io.BytesIO(self._packs.read(name)) if self._packs and name in self._packs else self._open(name)
         return stored if cipher is None else cipher.open(name, stored)
 
     def open_at(self, name: str, position: int) -> Stream:
         """Open an encrypted file at a position of its content."""
         if name not in self._headers:
-            self._headers[name] = self._read_header(name)
+            self._headers[name] = self._read_range(name, 0, HEADER_BYTES)
         stream = self.cipher().open(name, self._open(name, stored_offset(position)))
         try:
             stream.resume(self._headers[name], position)
@@ -116,9 +130,9 @@ class _DecryptingSource:
     def _open(self, name: str, start: int = 0) -> Stream:
         raise NotImplementedError
 
-    def _read_header(self, name: str) -> bytes:
-        with closing(self._open(name)) as stream:
-            return stream.read(HEADER_BYTES)
+    def _read_range(self, name: str, start: int, size: int) -> bytes:
+        with closing(self._open(name, start)) as stream:
+            return stream.read(size)
 
     def _manifest_and_cipher(self) -> tuple[bytes, Cipher | None]:
         """Return ``tiphys.json`` (empty if it is missing) and the cipher (None if the dump is not encrypted)."""
@@ -137,7 +151,10 @@ class _DecryptingSource:
         if not document.get("encryption"):
             return content, None
         cipher = Cipher.of(document, keyring)
-        return cipher.open_manifest(content), cipher
+        content = cipher.open_manifest(content)
+        if document.get("packs"):
+            self._packs = PackReader(Manifest.parse(content), self._read_range)
+        return content, cipher
 
 
 class FolderSource(_DecryptingSource):
@@ -147,7 +164,7 @@ class FolderSource(_DecryptingSource):
         super().__init__()
         self.folder, self.place = folder, str(folder)
 
-    def files(self) -> Mapping[str, int]:
+    def objects(self) -> Mapping[str, int]:
         if not self.folder.is_dir():
             raise StepError(f"The directory {self.folder} does not exist. Specify a directory that contains a dump.")
         return {path.name: path.stat().st_size for path in self.folder.iterdir() if path.is_file()}
@@ -180,7 +197,7 @@ class S3Source(_DecryptingSource):
         self.bucket, self.prefix = bucket.holder(prefix), prefix
         self.place = self.bucket.url(prefix)
 
-    def files(self) -> Mapping[str, int]:
+    def objects(self) -> Mapping[str, int]:
         """Return the stored size of each object directly under the prefix.
 
         Raises:
@@ -201,8 +218,8 @@ class S3Source(_DecryptingSource):
     def _open(self, name: str, start: int = 0) -> Stream:
         return ObjectStream(self.bucket, self.prefix + name, start)
 
-    def _read_header(self, name: str) -> bytes:
-        return self.bucket.head(self.prefix + name, HEADER_BYTES)
+    def _read_range(self, name: str, start: int, size: int) -> bytes:
+        return self.bucket.head(self.prefix + name, size, start)
 
 
 def missing_file(place: str, name: str) -> StepError:

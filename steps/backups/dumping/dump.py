@@ -18,6 +18,7 @@ from steps.backups.dump_format.layout import BaseNames
 from steps.backups.dump_format.limits import inexact_accounts, inexact_columns, with_second_password
 from steps.backups.dump_format.manifest import Manifest
 from steps.backups.dump_format.needed_accounts import needed_accounts
+from steps.backups.dump_format.packs import MIN_TABLES
 from steps.backups.dump_format.row_reader import TableSource
 from steps.backups.dump_format.server_schema import (
     SchemaInfo,
@@ -134,7 +135,8 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
     # Use smaller chunks for a small database, so that every reader has work.
     bytes_per_chunk = min(order.bytes_per_chunk, max(MIN_CHUNK_BYTES, data // (3 * len(moment.readers))))
     total = sum(table.rows for schema in catalog for table in schema.tables)
-    log("tables-found", tables=sum(len(s.tables) for s in catalog), rows_about=total, bytes_about=data)
+    tables = sum(len(schema.tables) for schema in catalog)
+    log("tables-found", tables=tables, rows_about=total, bytes_about=data)
     with progress(f"backup {order.name}", total, "rows") as bar:
         cipher = Cipher.new(order.keyring, order.name) if sealed and order.keyring else None
         writer = BackupWriter(bucket, prefix, bar.advance, cipher)
@@ -145,7 +147,7 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
             # prune-backups needs the backup's namespace but cannot decrypt @.json, so store it in a marker object.
             if cipher:
                 writer.mark(f"{OPERATOR_REQUESTS}/{order.name}", dumps(origin_fields(order.namespace)))
-            with writer.in_background():
+            with writer.in_background(may_pack=tables >= MIN_TABLES):
                 inexact = _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
             moment.check()
             manifest = replace(_manifest(writer, moment, order, catalog, names), inexact=tuple(inexact))
@@ -432,6 +434,7 @@ def _manifest(
         tables=rows,
         keyless=[f"{s.name}.{t.name}" for s in catalog for t in s.tables if not t.has_key],
         files=dict(writer.files),
+        packs=writer.packs,
         encryption=writer.cipher.description if writer.cipher else None,
         program=f"tiphys {version('tiphys')}",
         include=options.selection.include,
@@ -453,7 +456,7 @@ def _manifest(
 def check_objects(bucket: Bucket, prefix: str, manifest: Manifest) -> None:
     """Raise Temporary if a file in the manifest is missing from the bucket or has the wrong size."""
     sizes = bucket.keys(prefix)
-    wrong = [name for name, file in manifest.files.items() if sizes.get(prefix + name) != file.size]
+    wrong = [name for name, file in manifest.objects.items() if sizes.get(prefix + name) != file.size]
     if wrong:
         raise Temporary(
             f"{len(wrong)} objects of backup {manifest.name} are missing from the bucket or have the wrong size, "

@@ -16,6 +16,7 @@ import zstandard
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.layout import SUFFIX, Chunk, ChunkIndex
 from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
+from steps.backups.dump_format.packs import PackWriter, is_packable
 from steps.backups.dump_format.result_set import Block
 from steps.backups.dump_format.row_hash import RowHash
 from steps.backups.encryption import Cipher
@@ -58,21 +59,40 @@ class BackupWriter:
         self._marker = ""
         self._lock = threading.Lock()
         self._queue: SmallFiles | None = None
+        self._pack_writer, self._is_packing = PackWriter(self._put_object), False
 
     @contextmanager
-    def in_background(self) -> Iterator[None]:
-        """Queue small files and the completion of uploads, so that the source does not wait. The block's end waits."""
+    def in_background(self, *, may_pack: bool = False) -> Iterator[None]:
+        """Queue small files and the completion of uploads, so that the source does not wait. The block's end waits.
+
+        Args:
+            may_pack: Whether small files share objects if the backup is encrypted. MySQL Shell must be able to read
+                an unencrypted one.
+        """
+        self._is_packing = may_pack and self.cipher is not None
         try:
             with short_time_limits(EARLY_RETRIES), SmallFiles(self.bucket.put) as self._queue:
                 yield
+                self._pack_writer.flush()
         finally:
-            self._queue = None
+            self._queue, self._is_packing = None, False
+
+    @property
+    def packs(self) -> dict[str, File]:
+        return self._pack_writer.packs
 
     def put(self, name: str, content: bytes) -> None:
         if self.cipher:
             content = self.cipher.seal(name, content)
+        position = None
+        if self._is_packing and is_packable(name, len(content)):
+            position = self._pack_writer.add(content)
+        else:
+            self._put_object(name, content)
+        self._record(name, File(len(content), hashlib.sha256(content).hexdigest(), position=position))
+
+    def _put_object(self, name: str, content: bytes) -> None:
         (self._queue or self.bucket).put(self.prefix + name, content)
-        self._record(name, File(len(content), hashlib.sha256(content).hexdigest()))
 
     def claim(self, name: str) -> None:
         """Reserve the backup's name by creating a placeholder for one of its files, which is overwritten later.
@@ -193,11 +213,12 @@ class BackupWriter:
         A write of ``tiphys.json`` that appeared to fail may have succeeded, so that file is deleted first. If this
         deletion fails, the other files are kept, because the backup may be listed as complete.
         """
-        count = len(self.files) + self._ending
+        names = [*(name for name, file in self.files.items() if file.position is None), *self.packs]
+        count = len(names) + self._ending
         try:
             if self._ending:
                 self.bucket.delete(self.prefix + MANIFEST)
-            delete_objects(self.bucket, [self.prefix + name for name in self.files])
+            delete_objects(self.bucket, [self.prefix + name for name in names])
         except StepError as error:
             log("files-not-removed", prefix=self.prefix, files=count, reason=str(error))
             return

@@ -208,7 +208,7 @@ def _is_whole(bucket: Bucket, name: str, content: bytes) -> bool:
     """
     sizes = bucket.keys(backup_prefix(name))
     try:
-        files = Manifest.parse(content, physical=True).files
+        files = Manifest.parse(content, physical=True).objects
     except InvalidDump:
         return False
     return all(sizes.get(backup_prefix(name) + file) == entry.size for file, entry in files.items())

@@ -147,9 +147,9 @@ class Bucket(Layered):
         """
         return self.read(key, self._get)
 
-    def head(self, key: str, size: int) -> bytes:
-        """Return the first `size` bytes of an object. Raise ObjectNotFound if the key does not exist."""
-        return self.read(key, lambda full_key: self._get(full_key, Range=f"bytes=0-{size - 1}"))
+    def head(self, key: str, size: int, start: int = 0) -> bytes:
+        """Return up to `size` bytes of an object from `start`. Raise ObjectNotFound if the key does not exist."""
+        return self.read(key, lambda full_key: self._get(full_key, Range=f"bytes={start}-{start + size - 1}"))
 
     def _get(self, full_key: str, **arguments: str) -> bytes:
         def attempt() -> bytes:

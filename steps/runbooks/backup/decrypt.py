@@ -159,7 +159,7 @@ def decrypt_files(source: Source, target: PlainCopy, parallel: int = 4) -> Manif
             bar.advance(manifest.files[name].size)
     if DONE in manifest.files:
         files[DONE] = _copy(source, target, DONE, manifest.files[DONE])
-    plain = replace(manifest, files=files, encryption=None)
+    plain = replace(manifest, files=files, packs={}, encryption=None)
     _write(target, MANIFEST, lambda write: write(plain.dump()))
     return plain
 
@@ -178,7 +178,7 @@ def _copy(source: Source, target: PlainCopy, name: str, file: File) -> File:
         _write(target, name, fill)
     finally:
         stream.close()
-    return replace(file, size=size, sha256=sha256.hexdigest())
+    return replace(file, size=size, sha256=sha256.hexdigest(), position=None)
 
 
 def _write(target: PlainCopy, name: str, fill: Callable[[Callable[[bytes], object]], object]) -> None:

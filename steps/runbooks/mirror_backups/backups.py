@@ -1,13 +1,12 @@
 """Copies finished backups: bases before their differentials, and files before their manifest."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
 
 from steps.backups.catalog.model import Backup
 from steps.backups.catalog.origin import cluster_of
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import backup_prefix
-from steps.backups.dump_format.manifest import MANIFEST, Manifest
+from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.parallel import map_ahead
 from steps.clients.s3.retry import ObjectNotFound
@@ -39,13 +38,13 @@ def copy_backup(sides: Sides, name: str, mirrored: Sequence[Backup]) -> bool:
         with rejecting_unreadable():
             content = source.get(folder + MANIFEST)
             manifest = _checked_manifest(sides, name, content, mirrored)
-            _copy_files(copier, folder, manifest)
+            _copy_files(copier, folder, name, manifest.objects)
     except (ObjectNotFound, DamagedSource) as error:
         if not source.keys(folder + MANIFEST):
             return False
         raise DamagedSource(f"{name} was not copied: {error}") from error
     copier.put(folder + MANIFEST, content)
-    log("backup-mirrored", backup=name, files=len(manifest.files), bytes=manifest.size)
+    log("backup-mirrored", backup=name, files=len(manifest.objects), bytes=manifest.size)
     return True
 
 
@@ -58,7 +57,7 @@ def lost_files(sides: Sides, backup: Backup, sizes: Mapping[str, int]) -> list[s
     if has_full_size and sizes == sides.source.keys(folder):
         return []
     try:
-        files = Manifest.parse(sides.mirror.get(folder + MANIFEST), physical=True).files
+        files = Manifest.parse(sides.mirror.get(folder + MANIFEST), physical=True).objects
     except InvalidDump, ObjectNotFound:
         return [MANIFEST]
     return [name for name, file in files.items() if sizes.get(folder + name) != file.size]
@@ -71,8 +70,8 @@ def copy_again(sides: Sides, name: str, lost: Sequence[str], mirrored: Sequence[
         return
     folder = backup_prefix(name)
     manifest = Manifest.parse(sides.mirror.get(folder + MANIFEST), physical=True)
-    files = {file: manifest.files[file] for file in lost}
-    _copy_files(Copier(sides.source, sides.mirror, STREAMS), folder, replace(manifest, files=files))
+    files = {file: entry for file, entry in manifest.objects.items() if file in lost}
+    _copy_files(Copier(sides.source, sides.mirror, STREAMS), folder, name, files)
 
 
 def _checked_manifest(sides: Sides, name: str, content: bytes, mirrored: Sequence[Backup]) -> Manifest:
@@ -85,7 +84,7 @@ def _checked_manifest(sides: Sides, name: str, content: bytes, mirrored: Sequenc
     is_ours = (manifest.name, manifest.namespace, manifest.cluster) == (name, sides.namespace, sides.cluster)
     if not is_ours or cluster_of(name) != sides.cluster:
         raise DamagedSource(f"its name or its manifest is not that of a backup of {sides.namespace}/{sides.cluster}")
-    if outside := [file for file in manifest.files if not _is_inside_folder(file)]:
+    if outside := [file for file in manifest.objects if not _is_inside_folder(file)]:
         raise DamagedSource(f"its manifest has the file name {outside[0]!r:.80}")
     base = manifest.base
     if base and not any(each.name == base.name and base.matches(each.encryption) for each in mirrored):
@@ -99,12 +98,12 @@ def _is_inside_folder(file: str) -> bool:
     return parts[0] != MANIFEST and not {"", ".", ".."} & set(parts)
 
 
-def _copy_files(copier: Copier, folder: str, manifest: Manifest) -> None:
+def _copy_files(copier: Copier, folder: str, backup: str, files: Mapping[str, File]) -> None:
     def copy(name: str) -> int:
-        file = manifest.files[name]
+        file = files[name]
         copier.copy(folder + name, file.size, file.sha256)
         return file.size
 
-    with progress(manifest.name, manifest.size, "bytes") as bar:
-        for size in map_ahead(copy, manifest.files, FILES_AHEAD):
+    with progress(backup, sum(file.size for file in files.values()), "bytes") as bar:
+        for size in map_ahead(copy, files, FILES_AHEAD):
             bar.advance(size)

@@ -92,6 +92,7 @@ def check_objects(bucket: Bucket, folder: str, manifest: Manifest, parallel: int
     """
     started = time.monotonic()
     sizes = {key.removeprefix(folder): size for key, size in bucket.keys(folder).items()}
+    objects = manifest.objects
     bar, lock = Progress("objects", manifest.size, "bytes"), threading.Lock()
 
     def advance(size: int) -> None:
@@ -99,16 +100,16 @@ def check_objects(bucket: Bucket, folder: str, manifest: Manifest, parallel: int
             bar.advance(size)
 
     def check_file(name: str) -> Damage | None:
-        return check_object(bucket, folder, name, manifest.files[name], sizes.get(name), advance)
+        return check_object(bucket, folder, name, objects[name], sizes.get(name), advance)
 
     # Start with the largest files, so that all threads finish at about the same time.
-    names = sorted(manifest.files, key=lambda name: manifest.files[name].size, reverse=True)
-    large = [name for name in names if manifest.files[name].size > SMALL_BYTES]
+    names = sorted(objects, key=lambda name: objects[name].size, reverse=True)
+    large = [name for name in names if objects[name].size > SMALL_BYTES]
     results = map_in_threads(check_file, large, parallel)
     results += map_ahead(check_file, names[len(large) :])  # Small files mostly wait for the response.
     damaged = [damage for damage in results if damage]
     bar.finish()
-    unlisted = sorted(set(sizes) - set(manifest.files) - {MANIFEST})
+    unlisted = sorted(set(sizes) - set(objects) - {MANIFEST})
     seconds = round(time.monotonic() - started, 3)
     return ObjectsResult(len(names), bar.done, seconds, tuple(sorted(damaged, key=lambda d: d.what)), tuple(unlisted))
 

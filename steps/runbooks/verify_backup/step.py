@@ -17,7 +17,14 @@ from steps.backups.binlogs.archive.documents import FOLDER
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import find_backup
 from steps.backups.documents import InvalidDump, loads
-from steps.backups.dump_format.manifest import FORMAT, MANIFEST, Manifest, check_name, is_physical_manifest
+from steps.backups.dump_format.manifest import (
+    FORMATS,
+    KNOWN_FORMATS,
+    MANIFEST,
+    Manifest,
+    check_name,
+    is_physical_manifest,
+)
 from steps.backups.encryption import HOW_TO_ACCEPT, Cipher, DecryptionError, Keyring, check_plain_allowed
 from steps.backups.key_policy import accept_option, accept_unencrypted
 from steps.backups.mirror.location import Location, LocationOptions
@@ -228,10 +235,11 @@ def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False
     try:
         document = loads(MANIFEST, content)
         format_version = document.get("format")
-        if isinstance(format_version, int) and format_version > FORMAT and not is_physical_manifest(document):
+        is_known = format_version in FORMATS or is_physical_manifest(document)
+        if isinstance(format_version, int) and format_version > 0 and not is_known:
             raise BadParameters(
-                f"{MANIFEST} of {backup} has format {format_version}, but this version of Tiphys reads only up to "
-                f"{FORMAT}. Verify it with the version that created it, or a newer one."
+                f"{MANIFEST} of {backup} has format {format_version}, but this version of Tiphys reads only "
+                f"{KNOWN_FORMATS}. Verify it with the version that created it, or a newer one."
             )
         check_name(document, key.removesuffix(MANIFEST))
         if not document.get("encryption"):
@@ -262,7 +270,7 @@ def with_manifest(request: VerificationRequest, manifest: Manifest | str) -> Ver
         tables=tables,
         bytes=manifest.size,
         base_bytes=manifest.base.size if manifest.base else 0,
-        files=len(manifest.files),
+        files=len(manifest.objects),
         server_version=manifest.server_version,
         method=manifest.method,
         encrypted=bool(manifest.encryption),

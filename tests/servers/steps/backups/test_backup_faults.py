@@ -340,7 +340,7 @@ DAMAGE = {
     "a newer version": (
         MANIFEST,
         lambda content: other_version(content, format=3),
-        "format 3, but this version of Tiphys reads only up to 2",
+        "format 3, but this version of Tiphys reads only dumps of the formats",
     ),
     "invalid JSON": (MANIFEST, lambda content: content[:100], "tiphys.json is not valid JSON"),
 }

@@ -178,7 +178,7 @@ def test_missing_file_is_reported_before_any_change(connection: Any, dump: Path,
         (lambda dump: (dump / "@.done.json").unlink(), "never finished"),
         (
             lambda dump: with_manifest(dump, format=b'"format": 3'),
-            "has format 3, but this version of Tiphys reads only up to 2",
+            "has format 3, but this version of Tiphys reads only dumps of the formats",
         ),
         (lambda dump: edit(dump / "@.json", '"version": "2.0.1"', '"version": "2.1.0"'), "dump format 2.1.0"),
         (lambda dump: edit(dump / "@.json", f'"{SAMPLE_VERSION}"', '"99.0.1"'), "MySQL 99.0.1"),

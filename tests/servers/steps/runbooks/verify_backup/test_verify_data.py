@@ -372,7 +372,9 @@ def test_damaged_manifest_is_a_finding_and_newer_format_is_an_error(world: Backe
         assert isinstance(damaged, str) and "is not valid JSON" in damaged
         assert with_manifest(world.order, damaged).problem == damaged
         world.bucket.put(key, re.sub(rb'"format": [12]', b'"format": 3', kept))
-        with pytest.raises(BadParameters, match="has format 3, but this version of Tiphys reads only up to 2"):
+        with pytest.raises(
+            BadParameters, match="has format 3, but this version of Tiphys reads only dumps of the formats"
+        ):
             read_manifest(world.bucket, key, "b")
         world.bucket.delete(key)
         with pytest.raises(BadParameters, match="b has no tiphys.json"):
