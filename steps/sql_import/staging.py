@@ -60,13 +60,13 @@ def stage(target: Target, state: Restore, found: FileContents, todo: Iterable[Ac
         loader.drain()
         indexes.add_back()
     views: dict[tuple[str, str], str] = {}
-    with target.session() as connection:
-        session = StagingSession(connection, names.schemas)
+    with target.session() as connection, target.session() as creating:
+        session = StagingSession(creating, names.schemas)
         for action in programs:
             if action.kind == "view" and isinstance(action, Drop):
                 del views[action.name]
             elif action.kind == "view":
-                views[action.name] = _view_sql(target, action)
+                views[action.name] = _view_sql(connection, action)
             else:
                 session.run(action)
     with target.session() as connection:
@@ -88,12 +88,11 @@ def _set_schema_options(session: StagingSession, action: Action, names: Temporar
         query(session.connection, f"ALTER DATABASE {staging.decode()} {options.decode(errors='replace')}")
 
 
-def _view_sql(target: Target, view: Action) -> str:
+def _view_sql(connection: Connection, view: Action) -> str:
     """Return the SQL that creates a view, in the format of a backup."""
     settings = view.session
-    with target.session() as connection:
-        sql = f"SELECT CONVERT(CONVERT(X'{view.sql.hex()}' USING {settings.character_set_client}) USING utf8mb4)"
-        definition = str(query(connection, sql)[0][0])
+    sql = f"SELECT CONVERT(CONVERT(X'{view.sql.hex()}' USING {settings.character_set_client}) USING utf8mb4)"
+    definition = str(query(connection, sql)[0][0])
     collation = f"SET collation_connection = '{settings.collation_connection}';\n" * bool(settings.collation_connection)
     modes = ",".join(filter(None, [settings.sql_mode, VIEW_SQL_MODE]))
     return (
