@@ -23,7 +23,9 @@ help: ## Show this list
 
 setup: $(VENV)/.ready ## Create .venv from the locked dependencies
 
-$(VENV)/.ready: requirements.lock requirements-uv.lock pyproject.toml
+C_TYPES := $(shell find steps -name '*.pxd')
+
+$(VENV)/.ready: requirements.lock requirements-uv.lock pyproject.toml setup.py $(C_TYPES) $(C_TYPES:.pxd=.py)
 	@$(PYTHON) -c 'import sys; v = sys.version_info; sys.exit(v < (3, 15) and "Python 3.15 or newer is needed, this is %d.%d: call make with PYTHON=/path/to/python3.15" % v[:2])'
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV) || { rm -rf $(VENV); echo "python3 -m venv does not work here: on Debian, apt-get install python3-venv" >&2; exit 1; }
 	@echo "Installing the locked dependencies into $(VENV)"
@@ -139,3 +141,4 @@ ci: lint docs ## Run the linters, make docs, the manifest check, make test with 
 
 clean: ## Remove the Python environment and its caches
 	@rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .import_linter_cache build dist *.egg-info
+	@find steps -name '*.so' -delete

@@ -98,7 +98,7 @@ jobs:
       - name: Build the wheel and the kit
         run: |
           make setup
-          .venv/bin/uv build --wheel --no-build-isolation
+          TIPHYS_COMPILE=never .venv/bin/uv build --wheel --no-build-isolation
           kubectl kustomize manifests/kit >"dist/tiphys-kit-${GITHUB_REF_NAME#v}.yaml"
       - name: Package the chart
         run: |

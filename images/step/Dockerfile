@@ -16,19 +16,21 @@ RUN cd /opt/step/lib/python3*/site-packages && \
     rm -rf kubernetes/aio kubernetes/client/api kubernetes/client/apis mysql/vendor mysql/ai _mysql_connector*.so && \
     find botocore/data -mindepth 1 -maxdepth 1 -type d \
         ! -name s3 ! -name sts ! -name sso ! -name sso-oidc -exec rm -rf {} +
-# The build backend has its own environment, which stays out of the image.
+# The compiler and the build backend stay out of the image.
+RUN command -v gcc || { apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev; }
 COPY images/step/requirements-build.lock ./
 RUN python -m venv --without-pip /opt/build && \
     pip --python /opt/build/bin/python install --require-hashes --only-binary :all: -r requirements-build.lock
-COPY pyproject.toml README.md ./
+COPY pyproject.toml setup.py README.md ./
 COPY steps ./steps
-RUN pip --python /opt/build/bin/python wheel --no-index --no-deps --no-build-isolation -w dist . && \
+RUN TIPHYS_COMPILE=always pip --python /opt/build/bin/python wheel --no-index --no-deps --no-build-isolation -w dist . && \
     pip --python /opt/step/bin/python install --no-index --no-deps dist/*.whl && rm /opt/step/bin/tiphys && \
     python -m compileall -q -j 0 /opt/step/lib
 
-FROM build AS inventory
+FROM ${BASE} AS inventory
+COPY --from=build /opt/step /opt/step
 COPY images/step/sbom.py ./
-RUN /opt/step/bin/python sbom.py >/sbom.json
+RUN /opt/step/bin/python -B sbom.py >/sbom.json
 
 FROM scratch AS sbom
 COPY --from=inventory /sbom.json /

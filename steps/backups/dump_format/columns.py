@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from steps.backups.dump_format.result_set import BASE64, ESCAPED, PLAIN
+from steps.backups.dump_format.row_parser import BASE64, ESCAPED, PLAIN
 from steps.clients.mysql.connection import quoted
 
 _BINARY = frozenset(

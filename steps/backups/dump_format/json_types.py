@@ -9,7 +9,8 @@ import re
 from collections.abc import Collection, Iterable, Iterator
 
 from steps.backups.dump_format.json_outline import codes_in_text_order, outline_sql
-from steps.backups.dump_format.result_set import PLAIN, read_blocks
+from steps.backups.dump_format.result_set import read_blocks
+from steps.backups.dump_format.row_parser import PLAIN
 from steps.backups.dump_format.row_reader import TableSource
 from steps.clients.mysql.connection import Connection, quoted
 

@@ -1,19 +1,15 @@
-"""Converts a result set from the MySQL wire protocol directly to dump lines, using LuaJIT to parse the packets.
+"""Reads a result set from the MySQL wire protocol directly as dump lines.
 
 Lines are built on the client, because building them with CONCAT would triple the server's work. Rows of any length pass
-through fixed-size buffers. The parser in ``rows.lua`` is fifteen times as fast as a Python loop.
+through fixed-size buffers.
 """
 
-import ctypes
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 
-lazy from lupa.luajit21 import LuaError
-
+from steps.backups.dump_format.row_parser import InvalidRows, RowParser
 from steps.clients.mysql.connection import Connection
 from steps.core.errors import StepError
-from steps.core.lua import run_lua
 
 READ_BYTES = 128 * 1024
 """Maximum number of bytes that are parsed at once."""
@@ -24,13 +20,8 @@ MAX_GROWTH = 3
 
 The worst case is NULL, which arrives as one byte and is written as three: a backslash, an N and a tab.
 """
-SLACK = 64
-
-ESCAPED, PLAIN, BASE64 = 0, 1, 2
-"""Column encodings: escaped text, text that needs no escaping (numbers and times), and Base64.
-
-``rows.lua`` uses the same values.
-"""
+SLACK = 8
+"""Room for the Base64 digits of bytes from the previous input."""
 
 
 @dataclass(frozen=True)
@@ -46,22 +37,22 @@ class Block:
     rows: int
 
 
-_PARSER = Path(__file__).with_name("rows.lua")
-
-
 class ResultSetReader:
     """Converts the packets of one result set to lines. `kinds` holds ESCAPED, PLAIN or BASE64 for each column."""
 
     def __init__(self, kinds: Sequence[int]) -> None:
-        lua, new_parser = run_lua(_PARSER)
-        self._feed, self._text = new_parser(lua.table_from(list(kinds)))
-        # The spare bytes (`SLACK`) let the parser read and write up to 16 bytes past the end of a field.
-        self._in, self._out = bytearray(READ_BYTES + SLACK), bytearray(BLOCK_BYTES + MAX_GROWTH * READ_BYTES + SLACK)
-        self._in_address, self._out_address = (
-            ctypes.addressof(ctypes.c_char.from_buffer(buffer)) for buffer in (self._in, self._out)
-        )
+        self._in, self._out = bytearray(READ_BYTES), bytearray(BLOCK_BYTES + MAX_GROWTH * READ_BYTES + SLACK)
+        self._parser = RowParser(kinds, self._in, self._out)
         self._unparsed = 0
-        self.length = self.rows = self.ended = 0
+
+    @property
+    def length(self) -> int:
+        """The size of the lines that `block` would return."""
+        return self._parser.length
+
+    @property
+    def ended(self) -> bool:
+        return self._parser.has_ended
 
     @property
     def room(self) -> memoryview:
@@ -71,27 +62,25 @@ class ResultSetReader:
     @property
     def text(self) -> bytes:
         """The EOF or error packet that follows the rows."""
-        return bytes(self._text())
+        return self._parser.last_packet
 
     def feed(self, count: int) -> None:
         """Parse `count` bytes that were just read into `room`. Raise StepError if they are not valid row packets."""
         total = self._unparsed + count
         try:
-            used, self.length, rows, self.ended = self._feed(self._in_address, total, self._out_address, self.length)
-        except LuaError as error:
-            reason = str(error).split("\n")[0]
+            used = self._parser.parse(total)
+        except InvalidRows as error:
             raise StepError(
-                f"Cannot parse the rows that the server sent: {reason}. Please report this as a bug, with the "
+                f"Cannot parse the rows that the server sent: {error}. Please report this as a bug, with the "
                 "table's definition."
             ) from error
-        self.rows += int(rows)
         self._unparsed = total - used
         self._in[: self._unparsed] = self._in[used:total]
 
     def block(self) -> Block:
         """Return the dump lines produced so far as a `Block`, and empty the output buffer."""
-        block = Block(memoryview(self._out)[: self.length], self.rows)
-        self.length = self.rows = 0
+        block = Block(memoryview(self._out)[: self.length], self._parser.rows)
+        self._parser.length = self._parser.rows = 0
         return block
 
 

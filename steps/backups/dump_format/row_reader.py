@@ -11,7 +11,8 @@ lazy import mysql.connector
 
 from steps.backups.dump_format.columns import Column
 from steps.backups.dump_format.key_ranges import KeyRange
-from steps.backups.dump_format.result_set import PLAIN, Block, read_blocks
+from steps.backups.dump_format.result_set import Block, read_blocks
+from steps.backups.dump_format.row_parser import PLAIN
 from steps.clients.mysql.connection import NO_CLIENT_LIMITS, Connection, query, quoted
 
 SESSION_SQL = (

@@ -6,7 +6,6 @@ on their way to the bucket, and the server is first asked only about the paths a
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice, repeat
-from pathlib import Path
 
 from steps.backups.dump_format.json_types import (
     CODES,
@@ -19,9 +18,9 @@ from steps.backups.dump_format.json_types import (
 from steps.backups.dump_format.key_ranges import KeyRange
 from steps.backups.dump_format.result_set import Block
 from steps.backups.dump_format.row_reader import TableSource
+from steps.backups.dumping.json_paths import PathFinder
 from steps.backups.dumping.writer import BackupWriter
 from steps.clients.mysql.connection import Connection, query, quoted
-from steps.core.lua import run_lua
 
 _MOST_PATHS = 200
 _LONGEST_ROW = 4 * 1024 * 1024
@@ -33,8 +32,7 @@ class JsonScreen:
 
     def __init__(self, source: TableSource, keys: KeyRange) -> None:
         self._source, self._keys, self._columns = source, keys, json_columns(source)
-        lua, new_scanner = run_lua(Path(__file__).with_name("json_paths.lua"))
-        self._scan, self._found = new_scanner(lua.table_from(list(self._columns)), LONGEST_DOUBLE)
+        self._finder = PathFinder(self._columns, LONGEST_DOUBLE)
         self._is_complete = True
 
     def watch(self, blocks: Iterable[Block]) -> Iterator[Block]:
@@ -42,7 +40,7 @@ class JsonScreen:
         for block in blocks:
             if self._is_complete:
                 lines, end, rest = (rest + block.data).rpartition(b"\n")
-                is_within_limits = self._scan(lines + end) and len(self._found[b"paths"]) <= _MOST_PATHS
+                is_within_limits = self._finder.scan(lines + end) and len(self._finder.paths) <= _MOST_PATHS
                 self._is_complete = is_within_limits and len(rest) <= _LONGEST_ROW
             yield block
 
@@ -51,7 +49,7 @@ class JsonScreen:
         source = self._source
         if not self._is_complete or self._has_typed_value(connection):
             lines = split_lines(read_types(connection, source, source.where(self._keys) + source.order))
-        elif self._found[b"has_long_double"]:
+        elif self._finder.has_long_double:
             # The file has no codes, but makes the loader look for doubles that its server would parse inexactly.
             lines = repeat(b"\t" * (len(self._columns) - 1))
         else:
@@ -63,8 +61,8 @@ class JsonScreen:
 
     def _has_typed_value(self, connection: Connection) -> bool:
         # A key is still escaped as in the dump. Hexadecimal literals need no quoting in any SQL mode.
-        marked = [each.replace(b"\\\\", b"\\").split(b" ", 1) for each in self._found[b"paths"].values()]
-        values = [f"JSON_EXTRACT({quoted(self._columns[int(at)])}, _utf8mb4 x'{path.hex()}')" for at, path in marked]
+        marked = [(position, path.replace(b"\\\\", b"\\")) for position, path in self._finder.paths]
+        values = [f"JSON_EXTRACT({quoted(self._columns[at])}, _utf8mb4 x'{path.hex()}')" for at, path in marked]
         kinds = ", ".join(f"'{kind}'" for kind in CODES)
         is_typed = " OR ".join(f"JSON_TYPE({value}) IN ({kinds})" for value in values)
         in_range = self._keys.condition(self._source.key) or "TRUE"

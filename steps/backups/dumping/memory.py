@@ -8,7 +8,7 @@ MIB = 1024 * 1024
 FIXED_MIB = 116
 """Measured baseline memory of the step: Python, boto3, the client libraries and one connection."""
 READER_MIB = 5
-"""Measured memory use of one reader thread (row buffers, LuaJIT and zstd), excluding its upload buffers."""
+"""Measured memory use of one reader thread (row buffers and zstd), excluding its upload buffers."""
 PART_COPIES = 3
 """Maximum number of upload parts that one reader holds in memory.
 

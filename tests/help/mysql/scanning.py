@@ -1,4 +1,4 @@
-"""Compares the LuaJIT scanner with `BinlogReader`, which is its oracle."""
+"""Compares the compiled scanner with `BinlogReader`, which is its oracle."""
 
 import io
 from contextlib import contextmanager
@@ -17,30 +17,21 @@ from steps.clients.mysql.binlog.events import HEADER, PAYLOAD, BinlogReader, Tra
 from steps.clients.mysql.binlog.scanner import Batch, Scanner, Screen
 from steps.clients.mysql.gtid import Gtid, GtidSet
 from steps.core.timestamps import EPOCH
-from tests.help.guarded_memory import guarded
 
 
 @contextmanager
-def without_luajit():
+def without_batches():
     """Make every scanner leave all events to `BinlogReader`."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(scanner, "has_luajit", lambda: False)
+        patch.setattr(scanner, "USES_BATCHES", False)
         yield
 
 
 @contextmanager
-def guarding_input():
-    """Give Lua copies of its input after which no byte can be read."""
-    copies = []
-
-    def address_of(data):
-        view, address = guarded(len(data))
-        view[:] = data
-        copies.append(view)
-        return address
-
+def with_batches():
+    """Use the loops over events even if they are not compiled."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(scanner, "address_of", address_of)
+        patch.setattr(scanner, "USES_BATCHES", True)
         yield
 
 
@@ -106,7 +97,7 @@ def _transactions_in(data, checksum_bytes):
 def assert_scans_alike(log, buffer_size, wanted=None):
     """Check that the scanner gives the reader's transactions and error. Return the GTIDs that were in batches."""
     batched = []
-    with guarding_input():
+    with with_batches():
         scanned = outcome(by_scanner(log, buffer_size, Screen(wanted=wanted), batched))
     assert scanned == outcome(by_reader(log, wanted))
     return batched
@@ -125,9 +116,9 @@ def assert_feeds_alike(log, buffer_size, gtids, script):
 
     archive = SimpleNamespace(history=SimpleNamespace(administrator="root"))
     plan = SimpleNamespace(gtids=gtids, archive=archive, open=pieces)
-    with guarding_input():
+    with with_batches():
         events = fed(plan, script)
-    with without_luajit():
+    with without_batches():
         assert events == fed(plan, script)
     return events
 
@@ -167,6 +158,6 @@ def same_without_scanner(action, owner, name):
         result = action()
         calls = function.call_count
         function.reset_mock()
-        with without_luajit():
+        with without_batches():
             assert action() == result
         return result, calls, function.call_count

@@ -24,9 +24,11 @@ BIN = Path(sys.executable).parent
 def install(folder: Path) -> Path:
     """Install the wheel as a tool and return its executable. `make setup` has cached the locked dependencies."""
     source = folder / "source"  # Build from a copy, because a build leaves files behind and reuses old ones.
-    ignore = shutil.ignore_patterns(".*", "__pycache__", "*.egg-info", "build", "dist", "out")
+    ignore = shutil.ignore_patterns(".*", "__pycache__", "*.egg-info", "build", "dist", "out", "*.so")
     shutil.copytree(PROJECT, source, ignore=ignore)
     environment = {**os.environ, "UV_TOOL_DIR": str(folder / "tools"), "UV_TOOL_BIN_DIR": str(folder / "bin")}
+
+    environment["TIPHYS_COMPILE"] = "never"  # This is how the released wheel is built.
 
     def uv(*arguments: str | Path) -> None:
         subprocess.run([BIN / "uv", *arguments, "-q", "--python", sys.executable], env=environment, check=True)

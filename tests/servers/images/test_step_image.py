@@ -61,7 +61,7 @@ def test_no_step_imports_what_the_image_leaves_out(tmp_path: Path) -> None:
         "users": [{"name": "x", "user": {"token": "x"}}],
     }
     (tmp_path / "config").write_text(json.dumps(unreachable))
-    command = [sys.executable, "-c", WITHOUT, ",".join(removed())]
+    command = [sys.executable, "-c", WITHOUT, ",".join([*removed(), "cython", "lupa"])]
     done = subprocess.run(
         command, cwd=PROJECT, env={"KUBECONFIG": str(tmp_path / "config")}, capture_output=True, text=True
     )
@@ -134,4 +134,6 @@ def test_build_downloads_only_packages_with_locked_hashes() -> None:
     commands = re.findall(r"pip --python [^&\n]*", DOCKERFILE)
     assert commands and all("--require-hashes" in each or "--no-index" in each for each in commands)
     _, _, backend = (PROJECT / "images/step/requirements-build.lock").read_text().partition("\n")
-    assert backend.startswith("setuptools==") and backend in (PROJECT / "requirements.lock").read_text()
+    entries = re.split(r"\n(?=\S)", backend)
+    assert [each.partition("==")[0] for each in entries] == ["cython", "setuptools"]
+    assert all(each in (PROJECT / "requirements.lock").read_text() for each in entries)

@@ -1,4 +1,4 @@
-"""Checks binlog events in LuaJIT, and gives Python only the transactions that need a decision.
+"""Checks binlog events in compiled code, and yields singly only the transactions that need a decision.
 
 A transaction is ordinary if it has only row changes, has an untagged GTID, and fits in the input buffer. Consecutive
 ordinary transactions become one `Batch`. `BinlogReader` reads all others, and reports all damage.
@@ -7,6 +7,7 @@ ordinary transactions become one `Batch`. `BinlogReader` reads all others, and r
 import io
 import sys
 import uuid
+from array import array
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
@@ -14,23 +15,28 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from enum import IntFlag
 from functools import cached_property
-from pathlib import Path
-from typing import Any
+from importlib.machinery import EXTENSION_SUFFIXES
 
+from steps.clients.mysql.binlog import event_loops
+from steps.clients.mysql.binlog.event_loops import FIELDS, BlockChecker
 from steps.clients.mysql.binlog.events import HEADER, BinlogReader, Event, Transaction
 from steps.clients.mysql.binlog.rows import TABLE_ID, TableMap, read_table_map
 from steps.clients.mysql.gtid import Gtid, GtidSet
-from steps.core.lua import address_of, has_luajit, run_lua
+from steps.core.byte_map import ByteMap
 from steps.core.timestamps import from_microseconds
 
-_CODE = Path(__file__).with_name("scanner.lua")
-_FIELDS = 4
+USES_BATCHES = event_loops.__file__.endswith(tuple(EXTENSION_SUFFIXES))
+"""Unless the loops are compiled, `BinlogReader` is faster, because it has zlib compute the checksums."""
+
+_MOST_TRANSACTIONS = 8192
+_NO_NUMBERS, _ALL_NUMBERS = array("q"), array("q", [0, 2**63 - 1])
 _UUID = slice(HEADER.size + 1, HEADER.size + 17)
+_PACKET_OVERHEAD = 5
 _AFTER_ROW_FLAGS = TABLE_ID.stop + 2
 
 
 class Handling(IntFlag):
-    """The treatment of a table's row events. ``scanner.lua`` uses the same values.
+    """The treatment of a table's row events. `event_loops` uses the same values.
 
     To show an event is to yield its whole transaction as a `Transaction`. An update or a delete is unlogged if the
     server would not have logged its cascades. `SHOW_REPLACE` shows an insert that follows a delete in one statement.
@@ -83,7 +89,7 @@ class Batch:
     kept: Sequence[int]
     largest: int
     _checksum_bytes: int
-    _handlings: Any
+    _handlings: ByteMap | None
 
     @cached_property
     def gtids(self) -> GtidSet:
@@ -106,9 +112,10 @@ class Batch:
         Args:
             keeps_text: Whether to keep the events that hold the SQL text of row changes.
         """
-        data = self.data
-        arguments = (self._checksum_bytes, self._handlings, keeps_text, server_id, position & 0xFFFFFFFF)
-        return bytes(_lua().rewrite(address_of(data), len(data), *arguments))
+        assert self._handlings is not None
+        target = bytearray(len(self.data))
+        arguments = (self._checksum_bytes, self._handlings, keeps_text, server_id, position)
+        return bytes(memoryview(target)[: event_loops.rewrite(self.data, target, *arguments)])
 
 
 class Scanner(BinlogReader):
@@ -130,7 +137,7 @@ class Scanner(BinlogReader):
             CorruptBinlog: A checksum is wrong, or the sequence of events is invalid.
         """
         items = iter(self)
-        block = _Block(self._file, screen) if has_luajit() else None
+        block = _Block(self._file, screen) if USES_BATCHES else None
         self.index = 0
         while self.index < count:
             limit = min(count, _next_shown(screen, self.index)) - self.index
@@ -160,41 +167,43 @@ class Scanner(BinlogReader):
 
 
 class _Block:
-    """A copy of a file's buffer, and a screen in the form that Lua needs."""
+    """A copy of a file's buffer, and a screen in the form that `BlockChecker` needs."""
 
     def __init__(self, file: io.BufferedReader, screen: Screen) -> None:
         self._file = file
         self._screen = screen
         self._data = b""
-        self._address = self._start = 0
-        self._wanted = None if screen.wanted is None else _for_lua(screen.wanted)
-        self._shown = _for_lua(screen.shown)
+        self._start = 0
+        self._found = array("q", [0]) * (_MOST_TRANSACTIONS * FIELDS)
+        self._checker: BlockChecker | None = None
+        self._wanted = None if screen.wanted is None else _bounds_by_uuid(screen.wanted)
+        self._shown = _bounds_by_uuid(screen.shown)
         self._forget_handlings()
 
     def take_batch(self, limit: int, checksum_bytes: int) -> tuple[Batch, bool] | None:
         """Read the next ordinary transactions, and return them with whether they are wanted."""
         at = self._offset()
-        place = (self._address, at, len(self._data), checksum_bytes, limit)
-        while True:
-            end, is_wanted, largest, fields, map_at = _lua().scan(*place, self._wanted, self._shown, self._handlings)
-            if fields:
-                break
-            if map_at is None or not self._ask_handling(map_at, checksum_bytes):
+        checker = self._checker = self._checker or BlockChecker(self._data, self._handlings, self._found)
+        source = self._data[at + _UUID.start : at + _UUID.stop]
+        wanted = _ALL_NUMBERS if self._wanted is None else self._wanted.get(source, _NO_NUMBERS)
+        shown = self._shown.get(source, _NO_NUMBERS)
+        while not (count := checker.scan(at, checksum_bytes, limit, wanted, shown)):
+            if not checker.unknown_map or not self._ask_handling(checker.unknown_map, checksum_bytes):
                 return None
-        data = self._file.read(end - at)
-        integers = memoryview(fields).cast("q")
+        data = self._file.read(checker.end - at)
+        integers = memoryview(self._found[: count * FIELDS])
         batch = Batch(
             data=data,
-            source=str(uuid.UUID(bytes=data[_UUID])),
-            numbers=integers[0::_FIELDS],
-            times=integers[1::_FIELDS],
-            server_ids=integers[2::_FIELDS],
-            kept=integers[3::_FIELDS],
-            largest=largest,
+            source=str(uuid.UUID(bytes=source)),
+            numbers=integers[0::FIELDS],
+            times=integers[1::FIELDS],
+            server_ids=integers[2::FIELDS],
+            kept=integers[3::FIELDS],
+            largest=checker.largest,
             _checksum_bytes=checksum_bytes,
             _handlings=self._handlings,
         )
-        return batch, is_wanted
+        return batch, checker.are_wanted
 
     def check_version(self) -> None:
         if self._screen.version() != self._version:
@@ -205,16 +214,17 @@ class _Block:
         position = self._file.tell()
         if position - self._start >= len(self._data):
             self._data = self._file.peek()
-            self._address = address_of(self._data)
+            self._checker = None
             self._start = position
         return position - self._start
 
     def _forget_handlings(self) -> None:
         self._version = self._screen.version()
-        self._handlings: Any = run_lua(_CODE)[0].table() if self._screen.handling else None
+        self._handlings = ByteMap() if self._screen.handling else None
+        self._checker = None
 
     def _ask_handling(self, at: int, checksum_bytes: int) -> bool:
-        """Ask the screen about the table map at an offset, and return whether Lua can go on."""
+        """Ask the screen about the table map at an offset, and return whether the check can go on."""
         end = at + HEADER.unpack_from(self._data, at)[3]
         try:
             table = read_table_map(Event(self._data[at:end]), checksum_bytes)
@@ -225,26 +235,25 @@ class _Block:
         if Handling.SHOW in handling:
             # This is not remembered, because a caller often needs only the first transaction of a table.
             return False
-        self._handlings[self._data[at + _AFTER_ROW_FLAGS : end - checksum_bytes]] = int(handling)
+        assert self._handlings is not None
+        self._handlings.put(self._data[at + _AFTER_ROW_FLAGS : end - checksum_bytes], 0, int(handling))
         return True
 
 
 def pack_events(events: bytes, sequence: int) -> tuple[bytes, int]:
     """Return a replication packet for each of a batch's events, and the next packet's sequence number."""
-    packets, sequence = _lua().pack(address_of(events), len(events), sequence)
-    return packets, sequence
+    packets = bytearray(len(events) + len(events) // HEADER.size * _PACKET_OVERHEAD)
+    size, sequence = event_loops.pack(events, packets, sequence)
+    return bytes(memoryview(packets)[:size]), sequence
 
 
 def unpack_events(packets: bytes) -> tuple[bytes, int]:
     """Return the events in the leading whole packets of a binlog dump, and the size of those packets."""
-    if not has_luajit():
+    if not USES_BATCHES:
         return b"", 0
-    events, size = _lua().unpack(address_of(packets), len(packets))
-    return events, size
-
-
-def _lua() -> Any:
-    return run_lua(_CODE)[1]
+    events = bytearray(len(packets))
+    written, size = event_loops.unpack(packets, events)
+    return bytes(memoryview(events)[:written]), size
 
 
 def _next_shown(screen: Screen, index: int) -> int:
@@ -252,10 +261,9 @@ def _next_shown(screen: Screen, index: int) -> int:
     return screen.shown_indexes[at] if at < len(screen.shown_indexes) else sys.maxsize
 
 
-def _for_lua(gtids: GtidSet) -> Any:
+def _bounds_by_uuid(gtids: GtidSet) -> dict[bytes, array[int]]:
     untagged = {source: intervals for source, intervals in gtids.parts.items() if ":" not in source}
-    bounds = {
-        uuid.UUID(source).bytes: [number for interval in intervals for number in interval]
+    return {
+        uuid.UUID(source).bytes: array("q", [number for interval in intervals for number in interval])
         for source, intervals in untagged.items()
     }
-    return run_lua(_CODE)[0].table_from(bounds, recursive=True)

@@ -5,7 +5,8 @@ import socket
 import mysql.connector
 import pytest
 
-from steps.backups.dump_format.result_set import PLAIN, read_blocks
+from steps.backups.dump_format.result_set import read_blocks
+from steps.backups.dump_format.row_parser import PLAIN
 from steps.clients.mysql.connection import SERVER_PORT, connect, query, session
 from tests.help.mysql.group import ROOT
 from tests.help.mysql.login import login_as

@@ -3,16 +3,14 @@
 import base64
 import random
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
-from lupa.luajit21 import LuaError
 
-from steps.backups.dump_format import result_set
-from steps.backups.dump_format.result_set import BASE64, ESCAPED, PLAIN, ResultSetReader
+from steps.backups.dump_format import result_set, row_parser
+from steps.backups.dump_format.result_set import ResultSetReader
+from steps.backups.dump_format.row_parser import BASE64, ESCAPED, PLAIN, InvalidRows, RowParser
 from steps.core.errors import StepError
-from steps.core.lua import run_lua
-from tests.help.guarded_memory import guarded
+from tests.help.uncompiled import uncompiled
 
 FULL = (1 << 24) - 1
 END = b"\xfe\x00\x00\x02\x00"
@@ -118,6 +116,13 @@ def test_rows_that_span_or_exactly_fill_packets_are_read() -> None:
     assert lines_of(wire(rows), kinds, iter(lambda: 65_536, None)) == (expected(rows, kinds), 4, END)
 
 
+def test_uncompiled_parser_gives_the_same_lines(monkeypatch) -> None:
+    monkeypatch.setattr(result_set, "RowParser", uncompiled(row_parser).RowParser)
+    kinds = [PLAIN, ESCAPED, BASE64]
+    rows = random_rows(random.Random(0), kinds, 12)
+    assert lines_of(wire(rows), kinds, iter(lambda: 61, None)) == (expected(rows, kinds), 12, END)
+
+
 def test_error_packet_after_rows_is_returned() -> None:
     error = b"\xff\x48\x04#HY000gone"
     output, rows, text = lines_of(wire([[b"1"], [b"2"]], error), [PLAIN], iter(lambda: 11, None))
@@ -181,7 +186,7 @@ def test_value_can_end_and_be_cut_at_every_position(kind: int) -> None:
 
 
 def fuzz(seed: int, variants: int) -> None:
-    """Parse damaged streams in buffers after which no byte can be read or written."""
+    """Parse damaged streams in buffers without spare room, so that any overrun is an IndexError."""
     rng = random.Random(seed)
     kinds = [rng.choice((ESCAPED, PLAIN, BASE64)) for _ in range(rng.randrange(1, 40))]
     values = (None, b"", b"\\", b"1" * 9, b"\n" * 17, b"\t" * 57, b"\0" * 251)
@@ -191,24 +196,22 @@ def fuzz(seed: int, variants: int) -> None:
         for _ in range(rng.randrange(3)):
             at = rng.randrange(min(len(stream), rng.choice((6, len(stream)))))
             stream[at] = rng.choice((0, 1, 251, 252, 253, 254, 255, rng.randrange(256)))
-        feed_guarded(bytes(stream), kinds, rng)
+        feed_tightly(bytes(stream), kinds, rng)
 
 
-def feed_guarded(stream: bytes, kinds: list[int], rng: random.Random) -> None:
-    lua, new_parser = run_lua(Path(result_set.__file__).with_name("rows.lua"))
-    feed, _ = new_parser(lua.table_from(kinds))
+def feed_tightly(stream: bytes, kinds: list[int], rng: random.Random) -> None:
+    source, output = bytearray(stream), bytearray(result_set.MAX_GROWTH * len(stream) + result_set.SLACK)
+    parser = RowParser(kinds, source, output)
     start = end = 0
     while end < len(stream):
         end = min(len(stream), end + rng.choice((1, 7, 300, len(stream))))
-        size = end - start
-        source, source_address = guarded(size + result_set.SLACK)
-        output, output_address = guarded(result_set.MAX_GROWTH * size + result_set.SLACK)
+        size, before = end - start, parser.length
         source[:size] = stream[start:end]
         try:
-            used, written, _, _ = feed(source_address, size, output_address, 0)
-        except LuaError:
+            used = parser.parse(size)
+        except InvalidRows:
             return
-        assert 0 <= used <= size and 0 <= written <= len(output)
+        assert 0 <= used <= size and parser.length - before <= result_set.MAX_GROWTH * size + result_set.SLACK
         assert source[:size] == stream[start:end]
         start += used
 

@@ -1,4 +1,4 @@
-"""Seeded differential tests and fuzzing of the LuaJIT scanner, with generated logs."""
+"""Seeded differential tests and fuzzing of the compiled scanner, with generated logs."""
 
 import io
 import struct
@@ -11,6 +11,7 @@ import pytest
 import zstandard
 
 from steps.backups.binlogs.impact.script import OMIT_ROWS, UNCHANGED, Position, Script
+from steps.clients.mysql.binlog import scanner
 from steps.clients.mysql.binlog.events import FORMAT_DESCRIPTION, GTID, HEADER, PAYLOAD, QUERY, XID, Transaction
 from steps.clients.mysql.binlog.row_images import CASCADES_LOGGED, END_OF_STATEMENT
 from steps.clients.mysql.binlog.rows import TABLE_MAP
@@ -22,11 +23,12 @@ from tests.help.mysql.scanning import (
     assert_feeds_alike,
     assert_scans_alike,
     damaged,
-    guarding_input,
     new_scanner,
     outcome,
-    without_luajit,
+    with_batches,
+    without_batches,
 )
+from tests.help.uncompiled import uncompiled
 
 SOURCES = [str(uuid.UUID(int=number)) for number in (1, 2)]
 TABLES = "abcd"
@@ -196,7 +198,7 @@ def test_batch_counts_the_row_events_that_are_kept():
     assert [kept for batch in batches for kept in batch.kept] == [0, 1, 1]
 
 
-def test_statement_with_more_tables_than_lua_tracks_is_shown():
+def test_statement_with_more_tables_than_the_scanner_tracks_is_shown():
     maps = [table_map("a")] * 65
     assert shown(Log().add(transaction(*maps[1:], rows("a"))).add(transaction(*maps, rows("a")))) == [2]
 
@@ -217,7 +219,7 @@ def received(packets, buffer_size):
 def test_packets_give_their_events_however_they_arrive(seed):
     random = Random(seed)
     events = random_log(random, True).data
-    with guarding_input():
+    with with_batches():
         packets, sequence = pack_events(events, 250)
         assert sequence - 250 == (len(packets) - len(events)) // 5
         assert unpack_events(packets) == (events, len(packets))
@@ -226,13 +228,21 @@ def test_packets_give_their_events_however_they_arrive(seed):
             assert received(packets + error, buffer_size) == (events, (SourceLost, "gone"))
 
 
+def test_uncompiled_loops_give_the_same_results(monkeypatch):
+    loops = uncompiled(scanner.event_loops)
+    monkeypatch.setattr(scanner, "event_loops", loops)
+    monkeypatch.setattr(scanner, "BlockChecker", loops.BlockChecker)
+    compare(0, 5)
+    test_packets_give_their_events_however_they_arrive(0)
+
+
 def test_damaged_packets_are_not_read_past_their_end():
     random = Random(0)
     packets = pack_events(Log().add(change("a")).add(change("b")).data, 0)[0]
     for _ in range(200):
         changed = bytearray(packets[: random.randint(1, len(packets))])
         changed[random.randrange(len(changed))] = random.choice([0, 1, 255])
-        with guarding_input():
+        with with_batches():
             events, size = unpack_events(bytes(changed))
-        with without_luajit():
+        with without_batches():
             assert received(bytes(changed[:size]), 64)[0] == events

@@ -15,7 +15,7 @@ from steps.clients.mysql.tokens import Name
 from tests.help.backups.binlogs import Archived
 from tests.help.mysql.group import ROOT, as_new
 from tests.help.mysql.random_histories import EXCLUDES, RandomHistory
-from tests.help.mysql.scanning import assert_scans_alike, damaged, fed, without_luajit
+from tests.help.mysql.scanning import assert_scans_alike, damaged, fed, without_batches
 
 ODD_TRANSACTIONS = (
     "CREATE SCHEMA odd",
@@ -37,7 +37,7 @@ ODD_TRANSACTIONS = (
 def assert_replays_alike(plan):
     script = analyze(plan, None, Copy())
     events = fed(plan, script)
-    with without_luajit():
+    with without_batches():
         expected = analyze(plan, None, Copy())
         assert (script.rules, script.edits, script.conflicts) == (expected.rules, expected.edits, expected.conflicts)
         assert (script.lacking, script.stored_values) == (expected.lacking, expected.stored_values)
