@@ -16,6 +16,7 @@ from hera.workflows.models import (
     EnvVarSource,
     IntOrString,
     ObjectFieldSelector,
+    Outputs,
     ResourceRequirements,
     RetryStrategy,
     SecretKeySelector,
@@ -313,6 +314,11 @@ def has_target(template: Template) -> bool:
     """Return whether a template runs a step that has the options `--namespace` and `--cluster`."""
     options = {argument.partition("=")[0] for argument in (template.container and template.container.args) or []}
     return {"--namespace", "--cluster"} <= options
+
+
+def add_output(template: Template, output: ParameterModel) -> None:
+    template.outputs = template.outputs or Outputs()
+    template.outputs.parameters = [*(template.outputs.parameters or []), output]
 
 
 def add_variables(template: Template, variables: Mapping[str, str]) -> None:

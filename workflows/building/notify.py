@@ -9,12 +9,10 @@ from collections.abc import Callable
 
 from hera.workflows import Container
 from hera.workflows.models import (
-    Arguments,
     ContinueOn,
     EnvVar,
     LifecycleHook,
     ParallelSteps,
-    Parameter,
     Template,
     WorkflowSpec,
     WorkflowStep,
@@ -27,6 +25,7 @@ from steps.core import template_version
 from steps.orchestration.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, TEST_TEMPLATE
 from steps.orchestration.notify.step import STATUS_VARIABLE, notify
 from workflows.building.containers import container
+from workflows.building.graph import starting_step, steps_template
 from workflows.building.overrides import AFTER_FAILURE
 
 ACCOUNT = "tiphys-notify"
@@ -66,12 +65,13 @@ def add_notifications(name: str, spec: WorkflowSpec, container: Callable[..., Co
     if handler is not None and handler.steps:
         handler.steps.append(ParallelSteps(root=[_step(AFTER_FAILURE)]))
     elif handler is not None:
-        templates.append(Template(name=HOOK, steps=[ParallelSteps(root=[_call(handler, spec), _step(AFTER_FAILURE)])]))
+        together = ParallelSteps(root=[starting_step(spec, handler), _step(AFTER_FAILURE)])
+        templates.append(Template(name=HOOK, steps=[together]))
         spec.on_exit = HOOK
     else:
         # Wrap the container in a steps template, so that an error in the notification does not affect the run.
         # An error in a hook's top-level template affects the run, but an error in a nested step does not.
-        templates.append(Template(name=HOOK, steps=[ParallelSteps(root=[_step()])]))
+        templates.append(steps_template(HOOK, _step()))
         success = {INCIDENT_TEMPLATE: _IS_AUTOMATIC_REPORT, AUTO_REPAIR: "workflow.status == 'Succeeded'"}.get(name)
         expression = f"{HAS_FAILED} || ({success})" if success else HAS_FAILED
         spec.hooks = {**(spec.hooks or {}), "notify": LifecycleHook(template=HOOK, expression=expression)}
@@ -80,14 +80,6 @@ def add_notifications(name: str, spec: WorkflowSpec, container: Callable[..., Co
 
 def _step(when: str | None = None) -> WorkflowStep:
     return WorkflowStep(name=NOTIFY, template=NOTIFY, when=when, continue_on=ContinueOn(failed=True, error=True))
-
-
-def _call(handler: Template, spec: WorkflowSpec) -> WorkflowStep:
-    """Return a step that runs `handler` and passes it the workflow's parameters, as Argo does for an exit handler."""
-    known = {each.name for each in (spec.arguments and spec.arguments.parameters) or []}
-    inputs = [each.name for each in (handler.inputs and handler.inputs.parameters) or [] if each.name in known]
-    values = [Parameter(name=each, value=f"{{{{workflow.parameters.{each}}}}}") for each in inputs]
-    return WorkflowStep(name=handler.name, template=handler.name, arguments=Arguments(parameters=values or None))
 
 
 def _container(templates: list[Template], container: Callable[..., Container]) -> Template:

@@ -16,6 +16,8 @@ from hera.workflows.models import (
 )
 from hera.workflows.models import WorkflowTemplate as WorkflowTemplateModel
 
+from workflows.building.graph import steps_of
+
 NO_DEADLINE_SECONDS = 10 * 365 * 86400
 """Ten years, used to mean "no deadline". Zero would expire immediately, and a pod's deadline must fit in 32 bits."""
 
@@ -64,7 +66,7 @@ def _override_defaults(spec: WorkflowSpec) -> None:
     spec.artifact_gc = spec.artifact_gc or WorkflowLevelArtifactGC(strategy="Never")
     pauses = {each.name for each in spec.templates or [] if each.suspend and not each.outputs}
     for template in spec.templates or []:
-        called = {step.template for group in template.steps or [] for step in group.root}
+        called = {step.template for step in steps_of(template)}
         if template.container:
             template.retry_strategy = _complete(_retrying_unstarted(template.retry_strategy))
             template.timeout = template.timeout or NO_TIMEOUT
@@ -108,7 +110,6 @@ def _protect_exit_handler(handler: Template) -> None:
     the handler's steps (`IsPartOfExitHandler`). It would mark them as failed after a Stop, and would not start them
     after a deadline.
     """
-    for group in handler.steps or []:
-        for step in group.root:
-            if (step.when or "").endswith(AFTER_FAILURE):
-                step.continue_on = ContinueOn(failed=True, error=True)
+    for step in steps_of(handler):
+        if (step.when or "").endswith(AFTER_FAILURE):
+            step.continue_on = ContinueOn(failed=True, error=True)

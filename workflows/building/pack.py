@@ -7,7 +7,6 @@ from hera.workflows import WorkflowTemplate
 from hera.workflows.models import (
     LabelValueFrom,
     Metadata,
-    Outputs,
     Parameter,
     Template,
     ValueFrom,
@@ -29,7 +28,8 @@ from steps.core.step_result import RUNBOOK
 from steps.orchestration.manifest import CLUSTER_LABEL, PUBLIC_LABEL, TEMPLATE_LABEL
 from workflows.building import metrics
 from workflows.building.calls import add_call
-from workflows.building.containers import PART_OF, POD_NAME, add_variables, has_target
+from workflows.building.containers import PART_OF, POD_NAME, add_output, add_variables, has_target
+from workflows.building.graph import steps_of, templates_of
 from workflows.building.locks import add_locks, dry_run_expression
 from workflows.building.notify import add_notifications
 from workflows.building.overrides import IndependentTemplate
@@ -194,13 +194,13 @@ def runbook(
 
 def add_advice(name: str, spec: WorkflowSpec) -> None:
     """Export `next` from all steps but hooks and cleanups. After a failure, the notification step writes it last."""
-    templates = {each.name: each for each in spec.templates or []}
+    templates = templates_of(spec)
     if any(each.name == advice.NEXT for t in templates.values() if t.outputs for each in t.outputs.parameters or []):
         return  # A custom runbook has its own output of that name.
     hooks = [hook.template for hook in (spec.hooks or {}).values()]
-    cleanup = [each for each in (spec.on_exit, *hooks) if each in templates]
+    cleanup = [str(each) for each in (spec.on_exit, *hooks) if each in templates]
     for caller in cleanup:
-        called = {step.template for group in templates[caller].steps or [] for step in group.root}
+        called = {str(step.template) for step in steps_of(templates[caller])}
         cleanup += (called & templates.keys()) - {*cleanup, NOTIFY}
     default = advice.dumps([advice.check_cluster("CLUSTER" if _has_cluster(spec) else "")])
     value = ValueFrom(
@@ -210,8 +210,7 @@ def add_advice(name: str, spec: WorkflowSpec) -> None:
     for template in templates.values():
         variables = [each.name for each in (template.container and template.container.env) or []]
         if template_version.VARIABLE in variables and template.name not in cleanup:
-            template.outputs = template.outputs or Outputs()
-            template.outputs.parameters = [*(template.outputs.parameters or []), output]
+            add_output(template, output)
             add_variables(template, {RUNBOOK: name})
 
 

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from pathlib import PurePosixPath
 
 from hera.workflows import Container
-from hera.workflows.models import Arguments, EnvVar, ParallelSteps, Parameter, Template, WorkflowSpec, WorkflowStep
+from hera.workflows.models import Arguments, EnvVar, Parameter, Template, WorkflowSpec, WorkflowStep
 
 from steps.core.outputs import UNCHANGED
 from steps.core.parameters import as_text
@@ -12,6 +12,7 @@ from steps.core.runbook import Declaration, declarations
 from steps.orchestration.rollback import custom
 from steps.orchestration.rollback.step import roll_back_run
 from workflows.building.containers import container, internal_value
+from workflows.building.graph import steps_of, steps_template
 from workflows.building.locks import dry_run_expression
 from workflows.building.overrides import AFTER_FAILURE
 
@@ -50,10 +51,9 @@ def _skip_handler_if_unchanged(runbook: Declaration, spec: WorkflowSpec) -> None
     conditions = _conditions_of_a_change(runbook, spec)
     if not conditions:
         return
-    for group in handler.steps or []:
-        for step in group.root:
-            own_condition = [step.when] if step.when else []
-            step.when = " && ".join([*conditions, *own_condition])
+    for step in steps_of(handler):
+        own_condition = [step.when] if step.when else []
+        step.when = " && ".join([*conditions, *own_condition])
 
 
 def _conditions_of_a_change(runbook: Declaration, spec: WorkflowSpec) -> list[str]:
@@ -76,7 +76,7 @@ def _add_handler(spec: WorkflowSpec, name: str, step: str, undo: Template, *, ke
     values = {"cluster": "{{workflow.parameters.cluster}}", "keep-ledger": as_text(keep_ledger)}
     arguments = Arguments(parameters=[Parameter(name=key, value=value) for key, value in values.items()])
     call = WorkflowStep(name=step, template=undo.name, arguments=arguments, when=AFTER_FAILURE)
-    spec.templates = [*(spec.templates or []), undo, Template(name=name, steps=[ParallelSteps(root=[call])])]
+    spec.templates = [*(spec.templates or []), undo, steps_template(name, call)]
     spec.on_exit = name
 
 
