@@ -6,20 +6,8 @@ of the answer is a global output, which all later steps read. A runbook that has
 one.
 """
 
-from collections.abc import Iterator, Sequence
-
-from hera.workflows import WorkflowTemplate
-from hera.workflows.models import (
-    Arguments,
-    Inputs,
-    Outputs,
-    ParallelSteps,
-    Parameter,
-    Template,
-    ValueFrom,
-    WorkflowSpec,
-    WorkflowStep,
-)
+from hera.workflows import WorkflowTemplate, models
+from hera.workflows.models import Outputs, ParallelSteps, Parameter, Template, ValueFrom, WorkflowSpec, WorkflowStep
 
 from steps.clients.kube.workflows import MAY_ONLY_PLAN
 from steps.cluster.model.policy import answered_run, approved_plan
@@ -27,9 +15,11 @@ from steps.cluster.model.policy.protection import APPROVED_AT, ASKS, CAN_ASK, RU
 from steps.core.outputs import OUTPUTS
 from steps.core.runbook import Declaration
 from steps.drills.approval import drill_approval
+from workflows.building import graph
 from workflows.building.approval import APPROVAL, approval_of
-from workflows.building.containers import add_variables, has_target, internal_output, internal_value
-from workflows.building.step_names import rename_step
+from workflows.building.containers import add_output, add_variables, has_target, internal_output, internal_value
+from workflows.building.graph import Templates
+from workflows.building.references import rename_step
 
 _APPROVED_AT, _CAN_ASK = "approved-at", "can-ask"
 _ENVIRONMENT = {
@@ -37,8 +27,6 @@ _ENVIRONMENT = {
     RUN_SECONDS: "{{workflow.duration}}",
     approved_plan.VARIABLE: internal_value(approved_plan.APPROVED),
 }
-
-Templates = dict[str, Template]
 
 
 def needs_approval(declaration: Declaration) -> bool:
@@ -50,35 +38,32 @@ def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
     """Make a runbook's steps require approval on a protected cluster. Its exit handler never needs one."""
     if not needs_approval(declaration) or not spec.templates:
         return
-    name = declaration.name
-    templates = {template.name or "": template for template in spec.templates}
+    templates = graph.templates_of(spec)
     entry = templates[str(spec.entrypoint)]
-    reached = list(_reached(templates, entry))
-    if templates.get(APPROVAL) in reached:
+    called = list(graph.in_call_order(templates, entry))
+    if templates.get(APPROVAL) in called:
         # Check only the step that makes the change. The preflight precedes the approval, and reports change nothing.
-        position = reached.index(templates[APPROVAL])
-        checked = [each for each in reached[position:] if has_target(each)][:1]
-        planning = [each for each in reached[:position] if has_target(each)]
+        position = called.index(templates[APPROVAL])
+        checked = [each for each in called[position:] if has_target(each)][:1]
+        planning = [each for each in templates.values() if each in called[:position] and has_target(each)]
     else:
-        checked = [each for each in templates.values() if each in reached and has_target(each)]
+        checked = list(filter(has_target, graph.reached(templates, entry)))
         if not checked:
             return
         planning = checked
-        templates |= _approval_templates(name, checked[0])
+        templates |= _approval_templates(declaration.name, checked[0])
         if entry.container:
-            arguments = _passed(_input_names(entry), "workflow")
-            entry = _steps(f"{name}-steps", (), WorkflowStep(name=entry.name, template=entry.name, arguments=arguments))
-            templates[str(entry.name)] = entry
-            spec.entrypoint = entry.name
+            spec.entrypoint = f"{declaration.name}-steps"
+            entry = templates[spec.entrypoint] = graph.steps_template(spec.entrypoint, graph.starting_step(spec, entry))
         _ask_first(templates, entry)
     for template in checked:
-        _add_check(template, can_ask=template.name in _asking(templates))
+        _add_check(template, [step for each in templates.values() for step in graph.steps_of(each)])
     for template in planning:
-        _add_output(template, internal_output(approved_plan.REQUESTED))
+        add_output(template, internal_output(approved_plan.REQUESTED))
     if answer := templates.get(str(drill_approval.name)):
         add_variables(answer, {approved_plan.VARIABLE: internal_value(approved_plan.REQUESTED)})
-        _add_output(answer, internal_output(approved_plan.APPROVED))
-        _add_output(answer, internal_output(answered_run.OUTPUT))
+        add_output(answer, internal_output(approved_plan.APPROVED))
+        add_output(answer, internal_output(answered_run.OUTPUT))
         for template in checked:
             add_variables(template, {answered_run.VARIABLE: internal_value(answered_run.OUTPUT)})
     answered = ValueFrom(parameter="{{steps.form.finishedAt}}")
@@ -86,16 +71,6 @@ def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
     approved_at.description = "Time of the approval, if the run needed one."
     templates[APPROVAL].outputs = Outputs(parameters=[approved_at])
     spec.templates = list(templates.values())
-
-
-def _reached(templates: Templates, template: Template) -> Iterator[Template]:
-    """Yield a template and all that it calls, in the order in which they run."""
-    yield template
-    called = [step.template for group in template.steps or [] for step in group.root]
-    called += [task.template for task in (template.dag.tasks if template.dag else [])]
-    for name in called:
-        if name in templates:
-            yield from _reached({key: each for key, each in templates.items() if each is not template}, templates[name])
 
 
 def _approval_templates(name: str, working: Template) -> Templates:
@@ -109,25 +84,15 @@ def _approval_templates(name: str, working: Template) -> Templates:
     return {str(template.name): template for template in built}
 
 
-def _asking(templates: Templates) -> Iterator[str | None]:
-    """Yield the names of the templates that some step allows to ask for the form."""
-    for step in (step for each in templates.values() for group in each.steps or [] for step in group.root):
-        if any(each.name == _CAN_ASK for each in (step.arguments and step.arguments.parameters) or []):
-            yield step.template
-
-
-def _add_check(template: Template, *, can_ask: bool) -> None:
+def _add_check(template: Template, steps: list[WorkflowStep]) -> None:
     assert template.inputs
+    arguments = [step.arguments for step in steps if step.template == template.name and step.arguments]
+    can_ask = any(parameter.name == _CAN_ASK for each in arguments for parameter in each.parameters or [])
     # The submitter sets an entrypoint's inputs, so a step that never asks by itself must not depend on this one.
     value = f"{{{{inputs.parameters.{_CAN_ASK}}}}}" if can_ask else "false"
     add_variables(template, {CAN_ASK: value, **_ENVIRONMENT})
     template.inputs.parameters = [*(template.inputs.parameters or []), Parameter(name=_CAN_ASK, value="false")]
-    _add_output(template, Parameter(name=ASKS, value_from=ValueFrom(path=f"{OUTPUTS}/{ASKS}", default="false")))
-
-
-def _add_output(template: Template, output: Parameter) -> None:
-    template.outputs = template.outputs or Outputs()
-    template.outputs.parameters = [*(template.outputs.parameters or []), output]
+    add_output(template, Parameter(name=ASKS, value_from=ValueFrom(path=f"{OUTPUTS}/{ASKS}", default="false")))
 
 
 def _ask_first(templates: Templates, template: Template) -> None:
@@ -135,16 +100,15 @@ def _ask_first(templates: Templates, template: Template) -> None:
     for index, group in enumerate(template.steps or []):
         step = group.root[0]
         called = templates.get(step.template or "")
-        if called is None or not any(map(has_target, _reached(templates, called))):
+        if called is None or not any(map(has_target, graph.reached(templates, called))):
             continue
         if called.container and not step.when:
             _ask_after(templates, template, index)
             return
         if called.container:
             # Move the step into a template where it always runs, because the output of a skipped step cannot be read.
-            names = [each.name for each in (step.arguments and step.arguments.parameters) or []]
-            inner = WorkflowStep(name=step.name, template=step.template, arguments=_passed(names, "inputs"))
-            called = _steps(f"{template.name}-step-{index}", names, inner)
+            inner = graph.passing_step(step.name, step.template, step.arguments)
+            called = graph.steps_template(f"{template.name}-step-{index}", inner, passed=step.arguments)
             templates[str(called.name)] = called
             step.template = called.name
         _ask_first(templates, called)
@@ -158,52 +122,41 @@ def _ask_after(templates: Templates, template: Template, index: int) -> None:
     if (again := f"{template.name}-approved") in templates:
         return
     step = template.steps[index].root[0]
-    step.arguments = step.arguments or Arguments()
+    step.arguments = step.arguments or models.Arguments()
     step.arguments.parameters = [*(step.arguments.parameters or []), Parameter(name=_CAN_ASK, value="true")]
-    asks = f"{{{{steps.{step.name}.outputs.parameters.{ASKS}}}}}"
     for later in (each for group in template.steps[index + 1 :] for each in group.root):
-        later.when = f"{asks} != true" + (f" && ({later.when})" if later.when else "")
-    names = _input_names(template)
-    if len(template.steps) > 1 or len(template.steps[0].root) > 1:
-        asks = _group_steps(templates, template, asks)
-    [work] = template.steps[0].root
-    approve = WorkflowStep(name=APPROVAL, template=again, arguments=_passed(names, "inputs"), when=f"{asks} == true")
-    template.steps.append(ParallelSteps(root=[approve]))
+        later.when = f"{_asks(step)} != true" + (f" && ({later.when})" if later.when else "")
+    parameters = (template.inputs and template.inputs.parameters) or []
+    inputs = models.Inputs(parameters=[each for each in parameters if not each.value_from])
+    # On a protected cluster, the first node is green although nothing has changed yet, so its name has a prefix.
+    if len(graph.steps_of(template)) > 1:
+        first = graph.passing_step(f"{MAY_ONLY_PLAN}apply", f"{template.name}-steps", inputs)
+        repeated = first.model_copy(update={"name": "apply"}, deep=True)
+        templates[str(first.template)] = _group_steps(template, step, first)
+    else:
+        first = step
+        repeated = step.model_copy(deep=True)
+        rename_step(template, first, f"{MAY_ONLY_PLAN}{step.name}")
+    approve = graph.passing_step(APPROVAL, again, inputs)
+    approve.when = f"{_asks(first)} == true"
+    template.steps = [ParallelSteps(root=[first]), ParallelSteps(root=[approve])]
     request = WorkflowStep(name="request", template=APPROVAL)
     # The repeated work asks again if `argo retry` starts it after the approval has expired.
-    renew = approve.model_copy(update={"name": "renew-approval"}, deep=True)
-    templates[again] = _steps(again, names, request, work.model_copy(deep=True), renew)
-    # On a protected cluster, this node is green although nothing has changed yet.
-    rename_step(template, work, f"{MAY_ONLY_PLAN}{work.name}")
+    renew = approve.model_copy(update={"name": "renew-approval", "when": f"{_asks(repeated)} == true"}, deep=True)
+    templates[again] = graph.steps_template(again, request, repeated, renew, passed=inputs)
 
 
-def _group_steps(templates: Templates, template: Template, asks: str) -> str:
-    """Move the steps of `template` into one of their own, so that they hold the run's mutex without a gap.
+def _asks(step: WorkflowStep) -> str:
+    return f"{{{{steps.{step.name}.outputs.parameters.{ASKS}}}}}"
 
-    Return the variable that replaces `asks` in `template`.
-    """
-    group = template.model_copy(update={"name": f"{template.name}-steps"}, deep=True)
-    _add_output(group, Parameter(name=ASKS, value_from=ValueFrom(parameter=asks)))
-    templates[str(group.name)] = group
-    call = WorkflowStep(name="apply", template=group.name, arguments=_passed(_input_names(template), "inputs"))
-    template.steps = [ParallelSteps(root=[call])]
+
+def _group_steps(template: Template, asking: WorkflowStep, call: WorkflowStep) -> Template:
+    """Return a copy of `template` for `call` to run, so that its steps hold the run's mutex without a gap."""
+    group = template.model_copy(update={"name": call.template}, deep=True)
+    add_output(group, Parameter(name=ASKS, value_from=ValueFrom(parameter=_asks(asking))))
     outputs = f"steps.{call.name}.outputs"
     for parameter in (template.outputs and template.outputs.parameters) or []:
         parameter.value_from = ValueFrom(parameter=f"{{{{{outputs}.parameters.{parameter.name}}}}}")
     for artifact in (template.outputs and template.outputs.artifacts) or []:
         artifact.from_ = f"{{{{{outputs}.artifacts.{artifact.name}}}}}"
-    return f"{{{{{outputs}.parameters.{ASKS}}}}}"
-
-
-def _input_names(template: Template) -> list[str]:
-    return [each.name for each in (template.inputs and template.inputs.parameters) or [] if not each.value_from]
-
-
-def _passed(names: Sequence[str], source: str) -> Arguments | None:
-    parameters = [Parameter(name=name, value=f"{{{{{source}.parameters.{name}}}}}") for name in names]
-    return Arguments(parameters=parameters) if parameters else None
-
-
-def _steps(name: str, inputs: Sequence[str], *steps: WorkflowStep) -> Template:
-    declared = Inputs(parameters=[Parameter(name=each) for each in inputs]) if inputs else None
-    return Template(name=name, inputs=declared, steps=[ParallelSteps(root=[step]) for step in steps])
+    return group

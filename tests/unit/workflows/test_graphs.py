@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from hera.workflows.models import Template
 
 from steps.clients.kube.workflows import nodes_of, outputs_of, resume_patch, suspended_nodes
 from steps.core.runbook import declarations
@@ -15,7 +14,6 @@ from tests.help.workflows.rendered_templates import manifests, play
 from tiphys.argo.nodes import rows, working_steps
 from tiphys.merge_patch import merge
 from tiphys.runs.logs import steps_with_pods
-from workflows.building.step_names import rename_step
 
 ASKS = End(outputs={"asks-approval": "true", "plan": "add demo-3; add demo-4"})
 
@@ -104,18 +102,3 @@ def test_run_is_shown_and_approved_whichever_release_started_it(start: Any) -> N
     run.workflow = merge(run.workflow, resume_patch(run.workflow, {"approve": "YES"}))
     assert run.go().phase == "Succeeded" and outputs_of(run.workflow)["approved-at"]
     assert len(steps_with_pods(run.workflow, "scale-cluster")) == 2
-
-
-@pytest.mark.parametrize(
-    ("condition", "expected"),
-    [
-        ("{{steps.a.status}} == {{steps.a-b.status}}", ("queue", "{{steps.queue.status}} == {{steps.a-b.status}}")),
-        ("{{=steps['a'].status}} == x", ("a", "{{=steps['a'].status}} == x")),
-        ("{{=steps.a.status}} == x", ("a", "{{=steps.a.status}} == x")),
-    ],
-)
-def test_step_is_renamed_only_if_its_references_can_follow(condition: str, expected: tuple[str, str]) -> None:
-    parent = Template.model_validate({"steps": [[{"name": "a"}], [{"name": "b", "when": condition}]]})
-    first, second = (group.root[0] for group in parent.steps)
-    rename_step(parent, first, "queue")
-    assert (first.name, second.when) == expected
