@@ -29,14 +29,9 @@ _ENVIRONMENT = {
 }
 
 
-def needs_approval(declaration: Declaration) -> bool:
-    """Return whether a runbook needs approval on a protected cluster, because it changes or disrupts the cluster."""
-    return declaration.needs_approval
-
-
 def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
     """Make a runbook's steps require approval on a protected cluster. Its exit handler never needs one."""
-    if not needs_approval(declaration) or not spec.templates:
+    if not declaration.needs_approval or not spec.templates:
         return
     templates = graph.templates_of(spec)
     entry = templates[str(spec.entrypoint)]

@@ -22,10 +22,9 @@ from steps.drills.approval import drill_approval
 from tests.help.local.engine_simulation import End, Play, World
 from tests.help.workflows.rendered_templates import built
 from tiphys.merge_patch import merge
-from workflows.building.protection import needs_approval
 
 SLOTS = {f"tiphys/ConfigMap/tiphys-settings/max-concurrent-{kind}": 4 for kind in ("runs", "dry-runs")}
-NEW_GATES = [name for name, each in declarations().items() if needs_approval(each) and not each.approval]
+NEW_GATES = [name for name, each in declarations().items() if each.needs_approval and not each.approval]
 OWN_GATES = [name for name, each in declarations().items() if each.approval]
 
 
