@@ -2,10 +2,14 @@
 
 import base64
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
+from steps.clients.kube.errors import NotFound
+from steps.clients.kube.metadata import Meta
+from steps.cluster.model.client import CLUSTER_LABEL
 from tests.help.backups.keys import retire_key
 from tests.help.scenarios.local_platform import local_platform
 from tests.help.scenarios.operator_changes import Changes, recorded
@@ -19,6 +23,8 @@ ITEM_SECONDS = 900
 
 LAST = ("backup", "restore", "game_day")
 """File name fragments of the scenarios that run last, because they leave data and workflows behind."""
+
+_PLATFORMS: list[Platform] = []
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
@@ -54,7 +60,21 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def platform(request: pytest.FixtureRequest) -> Iterator[Platform]:
     has_soak_tests = any(item.get_closest_marker("soak") for item in request.session.items)
     with local_platform(with_schedules=has_soak_tests) as running:
+        _PLATFORMS.append(running)
         yield running
+        _PLATFORMS.remove(running)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def freeing_volumes() -> Iterator[None]:
+    """Delete the claims that a file's deleted clusters have left. Each takes 160 MB, usually of memory."""
+    yield
+    for kube in (each.kube for each in _PLATFORMS):
+        for claim in map(Meta, kube.all("persistentvolumeclaims", CLUSTER_LABEL)):
+            cluster = claim.labels[CLUSTER_LABEL]
+            if not kube.find_cluster(cluster) and not kube.servers(cluster):
+                with suppress(NotFound):
+                    kube.delete("persistentvolumeclaims", claim.name)
 
 
 @pytest.fixture(scope="session")
