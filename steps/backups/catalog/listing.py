@@ -226,7 +226,8 @@ def read_head(bucket: Bucket, name: str) -> dict[str, Any]:
             return head
         if len(content) < size:
             return loads(MANIFEST, content)
-        if not head or size >= MAX_HEAD_BYTES:
+        is_object = content.lstrip()[:1] in (b"{", b"")
+        if not is_object or size >= MAX_HEAD_BYTES:
             raise InvalidDump(f"{MANIFEST} is damaged: its first {size:,} bytes do not describe a backup")
         size *= 8
 
