@@ -25,9 +25,13 @@ def key_of(kind: str, name: Name) -> Key:
 
 
 class BadFile(Refused):
-    """The file cannot be imported. `line` is 0 if the cause is not in a particular line."""
+    """The file cannot be imported. `line` is 0 if the cause is not in a particular line.
+
+    `reason` starts with the line, and `cause` does not.
+    """
 
     def __init__(self, reason: str, line: int = 0) -> None:
+        self.cause = reason
         self.reason = f"line {line}: {reason}" if line else reason
         super().__init__(f"{self.UNCHANGED}{self.reason}.")
 

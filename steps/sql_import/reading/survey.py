@@ -49,9 +49,9 @@ def survey(
             except NotPlain:
                 raise
             except BadFile as error:
-                if (cause := error.reason.partition(": ")[2]) not in causes:
+                if error.cause not in causes:
                     result.refusals.append(error.reason)
-                causes.append(cause)
+                causes.append(error.cause)
             if len(causes) >= MAX_REFUSALS:
                 return result
         interpreter.finish()
