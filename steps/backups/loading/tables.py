@@ -12,7 +12,14 @@ from steps.backups.loading import indexes as load_indexes
 from steps.backups.loading import objects
 from steps.backups.loading import state as restore_state
 from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
-from steps.backups.loading.missing import MOST_NAMES, NOT_VITAL, MissingObjects, read_missing, without_missing_tables
+from steps.backups.loading.missing import (
+    MOST_NAMES,
+    NOT_VITAL,
+    MissingObject,
+    MissingObjects,
+    read_missing,
+    without_missing_tables,
+)
 from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target, load_rows
 from steps.backups.loading.settings import has_strict_secondary
@@ -84,18 +91,25 @@ def load_tables(
     return plan
 
 
+class ObjectsRejected(StepError):
+    """A copy is too incomplete to replace the live tables. `problem` says so without advice or row values."""
+
+    def __init__(self, lost: Sequence[MissingObject]) -> None:
+        details = "; ".join(f"{item}: {without_row_values(item.reason)}" for item in lost[:20])
+        self.problem = f"The server rejected some objects of a restore that replaces existing data ({details})"
+        super().__init__(
+            f"{self.problem}. Correct the cause, or set accept-missing=true to replace the old objects anyway. The "
+            "rejected objects will then be missing."
+        )
+
+
 def refuse_incomplete(connection: Connection, state: Restore) -> None:
-    """Raise StepError if the server rejected an object, so that no incomplete copy replaces the live tables.
+    """Raise ObjectsRejected if the server rejected an object, so that no incomplete copy replaces the live tables.
 
     Rejected objects of the kinds in `NOT_VITAL`, such as histograms, are tolerated.
     """
     if lost := [item for item in read_missing(connection, state.id) if item.kind not in NOT_VITAL]:
-        details = "; ".join(f"{item}: {without_row_values(item.reason)}" for item in lost[:20])
-        raise StepError(
-            f"The server rejected some objects of a restore that replaces existing data ({details}). Correct the "
-            "cause, or set accept-missing=true to replace the old objects anyway. The rejected objects will then be "
-            "missing."
-        )
+        raise ObjectsRejected(lost)
 
 
 def count_rows(target: Target, tables: Sequence[TablePlan], loaded: Mapping[str, int], parallel: int) -> None:

@@ -167,8 +167,8 @@ def find_plan(
         wants_everything = target.is_latest and not target.skip
         if not (into and wants_everything):
             raise
-        advice = search.advise_earlier_target(kube, {"cluster": into, **(parameters or {})})
-        raise type(error)(f"{error} {advice}") from error
+        error.add_sequels(search.advise_earlier_target(kube, {"cluster": into, **(parameters or {})}))
+        raise
     if target.is_latest:
         extent = plan.archive.extent()
         # A recreated cluster is not expected to continue the archive of its predecessor.

@@ -395,17 +395,19 @@ def _run_or_roll_back(
         nothing_created = state.phase == "aside" and displaced_tables.nothing_displaced(connection, aside)
         if not nothing_created and (reason := displaced_tables.reason_to_keep(target, state, plan)):
             locations = ", ".join(f"{schema} in {old_schema}" for schema, old_schema in old_schemas.items())
-            raise type(error)(
-                f"{error} The replaced tables were not moved back ({locations}), because {reason}. To roll back "
+            error.add_sequels(
+                f"The replaced tables were not moved back ({locations}), because {reason}. To roll back "
                 f"manually, rename the restored tables of {state.scope} into another schema, RENAME the old tables "
                 f"back, and run the SQL that is saved in {SCHEMA}.restore_aside (column `back`) for "
                 f"restore {state.id}. Rows written since the restore began will then exist only in the tables that "
                 "you moved to the other schema."
-            ) from error
+            )
+            raise
         restore_state.save_value(connection, state, "failure", str(error))
         restore_state.enter_phase(connection, state, ROLLING_BACK)
         displaced_tables.rollback(target, state)
-        raise type(error)(f"{error} The replaced objects were put back.") from error
+        error.add_sequels("The replaced objects were put back.")
+        raise
 
 
 def _run_phases(

@@ -113,14 +113,16 @@ def replace_tables(
         raise
     except StepError as error:
         if restore_state.is_swapped(state, read_existing_objects(connection)):
-            raise type(error)(
-                f"{error} The tables are replaced and in use, but the restore is not finished. Correct the cause and "
-                "run the same restore again."
-            ) from error
+            error.add_sequels(
+                "The tables are replaced and in use, but the restore is not finished.",
+                "Correct the cause and run the same restore again.",
+            )
+            raise
         restore_state.save_value(connection, state, "failure", str(error))
         discard(connection, target, state)
         restore_state.enter_phase(connection, state, ROLLED_BACK)
-        raise type(error)(f"{error} Nothing was replaced, and the loaded copies were dropped.") from error
+        error.add_sequels("Nothing was replaced, and the loaded copies were dropped.")
+        raise
 
 
 def _read_only_schemas(connection: Connection, state: Restore) -> list[str]:

@@ -4,7 +4,6 @@ The recovery is not a `Change`, and takes the cluster lock itself: it needs the 
 not block repairs during the hours that the scratch server can take. Its exit handler also runs after a success.
 """
 
-import re
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
@@ -18,6 +17,7 @@ from steps.backups.binlogs.impact.partial import narrowed
 from steps.backups.binlogs.recovery_plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, UncertainTime
 from steps.backups.catalog.leases import hold_backup, read_lease
 from steps.backups.catalog.listing import finished_backups
+from steps.backups.dump_format.ddl_writer import LabelsNotShown
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST
 from steps.backups.dump_format.metadata import read_plan
@@ -27,6 +27,7 @@ from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
 from steps.backups.loading.row_values import without_row_values
 from steps.backups.loading.rows import Target
 from steps.backups.loading.strict_mode import require_strict_tables
+from steps.backups.loading.tables import ObjectsRejected
 from steps.backups.loading.unlogged import never_alone
 from steps.backups.mirror.location import LocationOptions
 from steps.backups.physical.seeding.baseline import continuing, read_baseline
@@ -390,18 +391,16 @@ def redacted_errors() -> Iterator[None]:
                 f"was not changed. Set before-gtid={refused.gtid}, or add that GTID to skip-gtid."
             ) from None
         message = _redacted_message(error)
-        if message == str(error):
+        if message == error.plain_message:
             raise
-        raise type(error)(message, error.outputs) from None
+        error.args = (message,)
+        raise error from None  # Its cause has the row values too.
 
 
 def _redacted_message(error: StepError) -> str:
     """Return an error's message without row values, and without advice to set `accept-missing` or `exclude`."""
-    message, cause = str(error), error.__cause__
-    if isinstance(cause, StepError) and message.startswith(str(cause)):
-        # `without_row_values` cuts a message short, so handle an appended sentence ("Nothing was replaced") separately.
-        return _redacted_message(cause) + without_row_values(message.removeprefix(str(cause)))
-    message = re.sub(r"Rename the value, or set exclude=.*", f"{EMOJI_ADVICE}.", message)
-    message, lists_rejected_objects = re.subn(r", or set accept-missing=true.*? be missing\.", ".", message)
-    # `refuse_incomplete` has already redacted each entry of that list, and a second pass would keep only the first.
-    return message if lists_rejected_objects else without_row_values(message)
+    if isinstance(error, LabelsNotShown):
+        return f"{error.problem}. {EMOJI_ADVICE}."
+    if isinstance(error, ObjectsRejected):
+        return f"{error.problem}. Correct the cause."
+    return without_row_values(error.plain_message)
