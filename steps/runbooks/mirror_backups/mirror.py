@@ -13,7 +13,7 @@ from steps.backups.binlogs.archive.history_choice import target_span
 from steps.backups.binlogs.archive.installations import recovery_sources
 from steps.backups.binlogs.archive.layout import Extent
 from steps.backups.catalog.keep import Keep, write_keep
-from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.listing import read_catalog, whole_catalog
 from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.origin import cluster_of
 from steps.backups.catalog.verifications import VERIFICATIONS
@@ -118,7 +118,7 @@ class Mirror:
         if self.backups and not wanted:
             problems.append("it no longer has any readable backup")
         elif not (wanted or problems or sides.source.folders(f"{BINLOGS}/{sides.namespace}/{sides.cluster}/")):
-            not_found = _nothing_to_copy(sides, source)
+            not_found = _nothing_to_copy(sides, whole_catalog(sides.source, source))
         missing = [each for each in wanted if each.name not in known]
         left_out = pruned | {name.rpartition("/")[2] for name in foreign}
         return BucketDifference(
