@@ -386,6 +386,7 @@ def test_reap_uncordons_the_nodes_of_deleted_workflows(kube: Kube) -> None:
 KILLED = """
 import os, signal, sys
 from steps.cluster.model.client import Kube, connect
+from steps.cluster.model.handle import ClusterHandle
 from steps.clients.kube.cordon import Cordon, cordon
 from steps.cluster.locks import cluster_lock
 from steps.orchestration.rollback import step as undo
@@ -401,7 +402,7 @@ def patch(self, *arguments, **named):
 Kube.patch = patch
 kube = connect("tiphys")
 noted = cluster_lock.ClusterLock("run-1", "drain-node", "t", {"node": "node-1"})
-cluster_lock.acquire(kube, "demo", noted)
+cluster_lock.acquire(ClusterHandle(kube, "demo"), noted)
 cordon(kube, "node-1", Cordon("run-1", "tiphys", "t"))
 undo.roll_back(kube, kube.cluster("demo"), noted)
 """
