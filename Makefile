@@ -23,7 +23,7 @@ help: ## Show this list
 
 setup: $(VENV)/.ready ## Create .venv from the locked dependencies
 
-C_TYPES := $(shell find steps -name '*.pxd')
+C_TYPES := $(wildcard steps/*/*.pxd steps/*/*/*.pxd steps/*/*/*/*.pxd)
 
 $(VENV)/.ready: requirements.lock requirements-uv.lock pyproject.toml setup.py $(C_TYPES) $(C_TYPES:.pxd=.py)
 	@$(PYTHON) -c 'import sys; v = sys.version_info; sys.exit(v < (3, 15) and "Python 3.15 or newer is needed, this is %d.%d: call make with PYTHON=/path/to/python3.15" % v[:2])'
