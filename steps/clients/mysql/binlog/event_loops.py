@@ -339,7 +339,7 @@ def pack(events: bytes, target: bytearray, sequence: int) -> tuple[int, int]:
 
 
 def unpack(packets: bytes, target: bytearray) -> tuple[int, int]:
-    """Write the events of the leading packets that are whole and are no errors, and return the size of both."""
+    """Write the events of the leading packets that are whole and are not errors, and return the size of both."""
     at = written = 0
     with cython.nogil:
         while at + _PACKET_HEADER < len(packets):
