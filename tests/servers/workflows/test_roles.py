@@ -357,6 +357,15 @@ FIXED = {
     "evict": [("POST", "pods", "x/eviction")],
     "execute": [("GET", "pods", "x/exec")],
 }
+HANDLE_METHODS = {
+    "read": "cluster",
+    "find": "find_cluster",
+    "patch": "patch_cluster",
+    "servers": "servers",
+    "routers": "routers",
+}
+"""The methods of ClusterHandle, and those of the client that they call. Their requests count for the calling module."""
+
 VERBS = {"get": "GET x", "find": "GET x", "all": "GET ", "create": "POST ", "delete": "DELETE x"}
 VERBS |= dict.fromkeys(("patch", "label", "annotate"), "PATCH x")
 
@@ -376,7 +385,9 @@ def requests_in(file: Path) -> list[tuple[str, str, str]]:
 def find_requests(file: Path) -> Iterator[tuple[str, str, str]]:
     """Yield the method, resource and remaining path of each request in a module."""
     module = str(file.relative_to(STEPS).with_suffix(""))
-    for node in ast.walk(ast.parse(file.read_text())):
+    tree = ast.parse(file.read_text())
+    handles = handle_names(tree)
+    for node in ast.walk(tree):
         # The callers of this function have other accounts than the rest of its module.
         if isinstance(node, ast.Call) and ast.unparse(node.func) == "create_once":
             yield from [("POST", "workflows", ""), ("GET", "workflows", "x")]
@@ -385,7 +396,10 @@ def find_requests(file: Path) -> Iterator[tuple[str, str, str]]:
         if not (isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute)):
             continue
         called, on = node.func.attr, ast.unparse(node.func.value)
-        if on.rpartition(".")[2].strip("_") != "kube" and not on.startswith("client.connect("):
+        receiver = on.rpartition(".")[2].strip("_")
+        if called in HANDLE_METHODS and (receiver in handles or on.startswith("ClusterHandle(")):
+            yield from FIXED[HANDLE_METHODS[called]]
+        if receiver != "kube" and not on.startswith("client.connect("):
             continue
         if called in FIXED:
             yield from FIXED[called]
@@ -396,6 +410,19 @@ def find_requests(file: Path) -> Iterator[tuple[str, str, str]]:
                 method, _, rest = VERBS[called].partition(" ")
                 name = NAMES.get(resource, {}).get(ast.unparse(others[0]), "x") if others else "x"
                 yield method, resource, rest and name
+
+
+def handle_names(tree: ast.Module) -> set[str]:
+    """Return the names that a module uses for a ClusterHandle. An InnoDBCluster resource has none of its methods."""
+    names = {"cluster", "handle"}
+    for node in ast.walk(tree):
+        if isinstance(node, ast.arg) and node.annotation and "ClusterHandle" in ast.unparse(node.annotation):
+            names.add(node.arg)
+        if isinstance(node, ast.AnnAssign) and "ClusterHandle" in ast.unparse(node.annotation):
+            names.add(ast.unparse(node.target))
+        if isinstance(node, ast.Assign) and ast.unparse(node.value).startswith("ClusterHandle("):
+            names.add(ast.unparse(node.targets[0]))
+    return {name.rpartition(".")[2].strip("_") for name in names}
 
 
 def variable(module: str, name: str) -> list[str]:
@@ -413,9 +440,8 @@ def test_every_kubernetes_request_is_allowed_for_its_accounts() -> None:
         module = str(file.relative_to(STEPS))
         # Skip the helpers in `kube/`, because they run under the service account of the calling step.
         # Some `kube/` helpers also access nodes, which a namespaced Role cannot allow.
-        for method, resource, rest in (
-            requests_in(file) if module in ACCOUNTS_BY_MODULE or not module.startswith("clients/kube/") else ()
-        ):
+        is_helper = module.startswith("clients/kube/") or module == "cluster/model/handle.py"
+        for method, resource, rest in requests_in(file) if module in ACCOUNTS_BY_MODULE or not is_helper else ():
             assert module in ACCOUNTS_BY_MODULE, f"{module} requests {resource}; add it to ACCOUNTS_BY_MODULE"
             seen.add(module)
             missing += [

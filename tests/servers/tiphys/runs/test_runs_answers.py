@@ -190,7 +190,7 @@ def read_only_api(run: Object) -> Iterator[int]:
 
     class Handler(Quiet):
         def do_GET(self) -> None:
-            *_, collection, name = self.path.split("/")
+            *_, collection, name = self.path.partition("?")[0].split("/")
             if (collection, name) == ("workflows", run["metadata"]["name"]):
                 self._respond(200, run)
             elif name == "workflows":
