@@ -36,17 +36,21 @@ class _Includes:
         self._folder = folder
         self.by_line: dict[Path, dict[int, Path]] = {}
         self._totals: dict[Path, int] = {}
+        self._levels: dict[Path, int] = {}
 
     def read(self, path: Path, advance: Callable[[int], None], parents: tuple[Path, ...] = ()) -> None:
         """Find the commands in `path`, which `parents` include."""
         chain = (*parents, path.resolve())
         included = {line: self._find(path, line, name, chain) for line, name in _commands(path, advance)}
-        if included and len(chain) > MAX_SOURCE_LEVELS:
+        # A file that was searched earlier, through a shorter chain, adds its own levels to this one.
+        below = max((self._levels.get(other, 0) for other in included.values()), default=0)
+        if included and len(chain) + below > MAX_SOURCE_LEVELS:
             raise ToolError(f"{path}: source commands are nested more than {MAX_SOURCE_LEVELS} deep. Join the files")
         for other in included.values():
             if other not in self.by_line:
                 self.read(other, _ignore, chain)
         self.by_line[path] = included
+        self._levels[path] = max((1 + self._levels[other] for other in included.values()), default=0)
         self._totals[path] = sum(1 + self._totals[other] for other in included.values())
         if self._totals[path] > MAX_SOURCE_COMMANDS:
             raise ToolError(f"{path} leads to more than {MAX_SOURCE_COMMANDS:,} source commands. Join the files")

@@ -51,3 +51,15 @@ def test_includes_within_the_limits_are_expanded(tmp_path):
 def test_too_many_includes_are_refused_before_any_text_is_sent(tmp_path, levels, commands, message):
     with pytest.raises(ToolError, match=message):
         next(sql_text(chain(tmp_path, levels, commands), lambda _size: None))
+
+
+def test_depth_counts_through_files_that_were_already_searched(tmp_path):
+    (tmp_path / "f0.sql").write_text("DO 1;\n")
+    for number in range(1, 20):
+        (tmp_path / f"f{number}.sql").write_text(f"source f{number - 1}.sql\n")
+    main = tmp_path / "main.sql"
+    main.write_text("".join(f"source f{number}.sql\n" for number in range(16)))
+    assert text_of(main).count(b"DO 1;") == 16
+    main.write_text("".join(f"source f{number}.sql\n" for number in range(17)))
+    with pytest.raises(ToolError, match="more than 16 deep"):
+        text_of(main)
