@@ -7,8 +7,7 @@ from steps.runbooks.game_day.preflight import game_day_preflight
 from steps.runbooks.game_day.report import game_day_late_report, game_day_report
 from steps.runbooks.game_day.step import game_day_run, game_day_stop
 from workflows.building.approval import approval_of
-from workflows.building.containers import RETRYABLE, call, container
-from workflows.building.drills import with_artifact_folder
+from workflows.building.containers import RETRYABLE, call, container, with_artifact_folder
 from workflows.building.overrides import AFTER_FAILURE
 from workflows.building.pack import runbook, workflow_parameters
 

@@ -5,8 +5,7 @@ from hera.workflows.models import LifecycleHook
 
 from steps.runbooks.auto_repair.step import start_auto_repair
 from steps.runbooks.incident_report.step import incident_report
-from workflows.building.containers import call, container
-from workflows.building.drills import with_artifact_folder
+from workflows.building.containers import call, container, with_artifact_folder
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import READING
 

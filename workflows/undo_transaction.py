@@ -4,8 +4,7 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.runbooks.undo_transaction.step import undo_preflight, undo_transaction
 from workflows.building.approval import approval_of, call_preflight
-from workflows.building.containers import call, container
-from workflows.building.drills import with_artifact_folder
+from workflows.building.containers import call, container, with_artifact_folder
 from workflows.building.pack import runbook, workflow_parameters
 from workflows.building.sizes import MOVING
 

@@ -26,7 +26,12 @@ def was_written(file: str) -> bool:
 def require_unchanged(file: str, content: bytes) -> None:
     """Raise Refused unless `content` is what an earlier step has written. Outside a workflow, nothing is checked."""
     expected = os.environ.get(digest_variable(file))
-    if expected not in (None, digest_of(content)):
+    if expected is not None:
+        require_digest(file, content, expected)
+
+
+def require_digest(file: str, content: bytes, expected: str) -> None:
+    if digest_of(content) != expected:
         raise Refused(
             f"{file} in the bucket is not the file that this run has written. Find out who else writes to the run's "
             "folder, and start a new run."

@@ -13,7 +13,6 @@ _SHARED_STEPS = {
     "drill-undo": ("steps.orchestration.rollback.step:roll_back_run", "Undo the changes that a drill made."),
     "notify": ("steps.orchestration.notify.step:notify", "Report a run's failure or waiting approval."),
     "verify-remove": ("steps.backups.scratch.cluster:verify_remove", "Remove a verification's scratch cluster."),
-    "verify-scratch": ("steps.backups.scratch.cluster:verify_scratch", "Create a verification's scratch cluster."),
 }
 """The steps that several templates run. All others are listed in `STEPS` of their runbook's `runbook.py`."""
 

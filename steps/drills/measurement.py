@@ -6,13 +6,11 @@ Times are seconds since the measurement started, read from a monotonic clock. `s
 import dataclasses
 import gzip
 import json
-import os
-from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from steps.clients.s3.bucket import Bucket
+from steps.clients.s3 import run_folder
 from steps.cluster.state.topology import Member, View
 from steps.core.declare import artifact, parameter
 from steps.core.errors import BadParameters, StepError
@@ -279,11 +277,10 @@ def save_outputs(measurement: Measurement) -> MeasureOutputs:
 def read_uploaded() -> Measurement | None:
     """Return the measurement that an earlier attempt of this step has uploaded, or None if none can be read."""
     try:
-        with closing(Bucket.from_environment(connections=1)) as bucket:
-            content = bucket.get(f"{os.environ['TIPHYS_ARTIFACT_FOLDER']}/{FILE}")
-    except StepError, KeyError:
+        content = run_folder.download(FILE)
+    except StepError:
         return None
-    return from_json(json.loads(gzip.decompress(content)))
+    return None if content is None else from_json(json.loads(gzip.decompress(content)))
 
 
 def keep(path: Path) -> None:
@@ -294,7 +291,6 @@ def keep(path: Path) -> None:
     (`signalContainers` in workflow/controller/pod/queue.go; observed with 4.1.2).
     """
     try:
-        with closing(Bucket.from_environment(connections=1)) as bucket:
-            bucket.put(f"{os.environ['TIPHYS_ARTIFACT_FOLDER']}/{path.name}", path.read_bytes())
-    except (StepError, KeyError, OSError) as error:
+        run_folder.upload(path)
+    except (StepError, OSError) as error:
         log("measurement-upload-failed", why=f"{type(error).__name__}: {error}")

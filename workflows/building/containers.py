@@ -28,6 +28,7 @@ from hera.workflows.models import Parameter as ParameterModel
 from steps.backups import encryption, key_policy
 from steps.backups.physical.seeding import access
 from steps.clients.kube import installation
+from steps.clients.s3 import run_folder
 from steps.clients.s3 import settings as s3_settings
 from steps.core import own_pod, template_version
 from steps.core.declare import INPUTS, StepCommand
@@ -196,6 +197,15 @@ def prefix_input() -> Parameter:
     """
     selector = ConfigMapKeySelector(name=s3_settings.CONFIG_MAP, key="s3-prefix")
     return Parameter(name="s3-prefix", value_from=ValueFrom(config_map_key_ref=selector, default=""))
+
+
+def with_artifact_folder(step: Container) -> Container:
+    """Pass the run's artifact folder in the bucket to a step, as an environment variable."""
+    assert isinstance(step.env, list) and isinstance(step.inputs, list)
+    if prefix_input() not in step.inputs:
+        step.inputs.append(prefix_input())
+    step.env.append(EnvVar(name=run_folder.VARIABLE, value=verbatim(REPORT_FOLDER)))
+    return step
 
 
 def _variable(name: str, origin: str, key: str, *, needed: bool = False) -> EnvVar:

@@ -5,7 +5,6 @@ Each pod adds 8 to 10 s to a run, because Argo's controller reconciles a workflo
 """
 
 from hera.workflows import Container, Steps
-from hera.workflows.models import ContinueOn, EnvVar
 from hera.workflows.models import Parameter as ParameterModel
 
 from steps.core.declare import StepCommand
@@ -15,22 +14,15 @@ from steps.orchestration.rollback.step import roll_back_run
 from workflows.building import forms
 from workflows.building.containers import (
     ONLY_TEMPORARY,
-    REPORT_FOLDER,
     artifact_name,
     call,
     container,
-    prefix_input,
-    verbatim,
+    with_artifact_folder,
 )
 from workflows.building.overrides import AFTER_FAILURE
 from workflows.building.pack import workflow_parameters
 from workflows.building.rollback import HANDLER
 from workflows.building.sizes import MEASURING, READING
-
-_SUCCEEDED_WITHOUT_UNDO = (
-    "{{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded "
-    "&& {{steps.drill-undo.status}} != Skipped"
-)
 
 
 def drill_parameters(preflight: StepCommand, measure: StepCommand) -> list[ParameterModel]:
@@ -45,8 +37,8 @@ def measuring_container(measure: StepCommand) -> Container:
 
 
 def report_container() -> Container:
-    """Add the template of `drill-report`. It needs the artifact folder, because it outputs the report's S3 key."""
-    return with_artifact_folder(container(drill_report, timeout="15m", size=READING))
+    """Add the template of `drill-report`, which uploads its verification before it removes the test rows."""
+    return with_artifact_folder(container(drill_report, timeout="15m", s3=True, s3_needed=False, size=READING))
 
 
 def measurement_of(measure: StepCommand) -> dict[str, str]:
@@ -57,32 +49,21 @@ def measurement_of(measure: StepCommand) -> dict[str, str]:
 def release_lock(undo: Container) -> None:
     """Add a step that releases the cluster lock before the mutex, or else a queued repair would be refused."""
     # Keep the test rows, because the report step is verifying them at the same time.
-    release = call(roll_back_run, undo, name="release-lock", values={"keep-ledger": "true"})
-    release.continue_on = ContinueOn(failed=True, error=True)
+    call(roll_back_run, undo, name="release-lock", values={"keep-ledger": "true"})
 
 
 def undo_on_exit() -> Container:
-    """Add the exit handler, which undoes the fault and reports on a stopped drill. Return its undo template."""
+    """Add the exit handler, which undoes the fault and reports on a stopped drill. Return its undo template.
+
+    It starts no pod after a success, because a drill succeeds only if `release-lock` has undone everything.
+    """
     late_report = with_artifact_folder(container(drill_late_report, timeout="5m", s3=True, size=READING))
     undo = container(roll_back_run, timeout="5m")
     with Steps(name=HANDLER):
-        # Continue if the undo step fails, as it does in a stopped run that has inherited a `retryStrategy`.
         # Run the undo step before the report step, so that the measuring pod has time to save its results.
-        undo_step = call(roll_back_run, undo)
-        undo_step.continue_on = ContinueOn(failed=True, error=True)
+        call(roll_back_run, undo, when=AFTER_FAILURE)
         # Run the fallback report step after every failure. It does nothing if the run already has a report.
         # Detecting an existing report in the `when` condition would require reading `workflow.failures`.
         # Reading `workflow.failures` is risky, because an evaluation error would make Argo skip the undo step.
         call(drill_late_report, late_report, when=AFTER_FAILURE)
-        # If the drill succeeded but the undo step failed, repeat the undo step. If it fails again, the run fails.
-        call(roll_back_run, undo, name="drill-undo-again", when=_SUCCEEDED_WITHOUT_UNDO)
     return undo
-
-
-def with_artifact_folder(step: Container) -> Container:
-    """Pass the run's artifact folder in the bucket to a step, as an environment variable."""
-    assert isinstance(step.env, list) and isinstance(step.inputs, list)
-    if prefix_input() not in step.inputs:
-        step.inputs.append(prefix_input())
-    step.env.append(EnvVar(name="TIPHYS_ARTIFACT_FOLDER", value=verbatim(REPORT_FOLDER)))
-    return step

@@ -951,6 +951,126 @@ spec:
             valueFrom:
               fieldRef:
                 fieldPath: metadata.uid
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: bucket
+                optional: true
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+          - name: S3_PREFIX
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+                optional: true
+          - name: TIPHYS_INSTALLATION_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: installation-id
+                optional: true
+          - name: TIPHYS_USED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-encryption
+                key: used-key
+                optional: true
+          - name: TIPHYS_REQUIRE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: require-encryption
+                optional: true
+          - name: TIPHYS_RETIRED_BACKUP_KEY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: retired-backup-key
+                optional: true
           - name: TIPHYS_ARGO_UI_URL
             valueFrom:
               configMapKeyRef:
@@ -1420,22 +1540,13 @@ spec:
               error: true
               failed: true
             template: drill-undo
-            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'''
+            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
         - - name: drill-late-report
             continueOn:
               error: true
               failed: true
             template: drill-late-report
             when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} != Succeeded'
-        - - name: drill-undo-again
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-                - name: keep-ledger
-                  value: '{{workflow.parameters.keep-ledger}}'
-            template: drill-undo
-            when: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'']}} != true && ''{{=workflow.outputs?.parameters?.internal_unchanged ?? false}}'' != ''true'' && {{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded && {{steps.drill-undo.status}} != Skipped'
         - - name: tiphys-notify
             continueOn:
               error: true
@@ -1554,9 +1665,6 @@ spec:
                   value: '{{workflow.parameters.cluster}}'
                 - name: keep-ledger
                   value: "true"
-            continueOn:
-              error: true
-              failed: true
             template: drill-undo
       synchronization:
         mutexes:

@@ -1,8 +1,8 @@
 """Creates and removes a verification's scratch cluster, which is labeled with the workflow that owns it.
 
-The exit handler `verify-remove` normally deletes the cluster and its Secret. If the workflow was terminated or no
-longer exists, `reap` deletes them. The cluster and the Secret also have an owner reference to the workflow, so
-Kubernetes garbage-collects them.
+The step `verify-remove` normally deletes the cluster and its Secret. If the workflow was terminated or no longer
+exists, `reap` deletes them. The cluster and the Secret also have an owner reference to the workflow, so Kubernetes
+garbage-collects them.
 
 The volumes contain a copy of the data and would outlive the cluster. The cluster is therefore recorded in the cleanup
 journal (:mod:`steps.cluster.locks.journal`) before it is created, and stays there until its volumes are deleted. A
@@ -12,18 +12,12 @@ finalizer would not work, because Oracle's operator overwrites the list of final
 import hashlib
 import math
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
-from pathlib import Path
 
 from steps.backups.loading.time_zone import defer_time_zone
 from steps.backups.scratch.labels import add_common_labels
 from steps.backups.scratch.records import (
-    ORDER,
-    SCRATCH,
     ScratchTimes,
     VerificationRequest,
-    dump_record,
-    load_record,
     now,
 )
 from steps.backups.scratch.spec import scratch_fields, scratch_profiles, source_from_backup
@@ -65,10 +59,9 @@ from steps.cluster.operations.creation.old_volumes import MOST_SERVERS
 from steps.cluster.operations.creation.startup import StartupWatch, explaining_startup, release_unstarted
 from steps.cluster.state.waiting import ClusterSnapshot, wait_until
 from steps.core import polling
-from steps.core.declare import artifact, input_file, option, step, target_options
+from steps.core.declare import option, step, target_options
 from steps.core.errors import Refused, Temporary
 from steps.core.log import log
-from steps.core.outputs import outputs_folder
 from steps.core.parameters import OBJECT_NAME
 
 NAME = "verify-backup"
@@ -87,31 +80,6 @@ already gone, it retries for 16 s.
 
 REMOVE_SECONDS = 240.0
 """Timeout for a scratch cluster's servers to stop when it is removed."""
-
-
-@dataclass(frozen=True)
-class VerifyScratchOutputs:
-    scratch: Path = artifact(
-        "The times at which the scratch cluster was requested and became ready.", SCRATCH, is_input=True
-    )
-
-
-@step("verify-scratch")
-@option("--namespace", required=True, type=OBJECT_NAME, help="Namespace of the scratch cluster.")
-@option("--workflow", required=True, type=OBJECT_NAME, help="Name of the workflow that owns the scratch cluster.")
-@input_file("--order", ORDER, "The verification request written by verify-prepare.")
-def verify_scratch(namespace: str, workflow: str, order: Path) -> VerifyScratchOutputs:
-    """Create the scratch cluster and wait until its servers are ONLINE."""
-    request = load_record(VerificationRequest, order)
-    # For a physical backup, the verify-restore step creates the scratch cluster.
-    # The operator clones the data from the verify-restore pod, so the cluster spec needs that pod's address.
-    if request.is_physical:
-        times = ScratchTimes(request.scratch, now(), now(), version_for(request.server_version), request.servers)
-    else:
-        times = start_scratch(client.connect(namespace), request, workflow)
-    path = outputs_folder() / SCRATCH
-    path.write_bytes(dump_record(times))
-    return VerifyScratchOutputs(path)
 
 
 def start_scratch(kube: Kube, request: VerificationRequest, workflow: str) -> ScratchTimes:

@@ -1,4 +1,4 @@
-"""The records that verification steps pass to each other and to the report, one JSON file per step."""
+"""The records that verification steps pass to each other and to the report, one JSON file per stage."""
 
 import dataclasses
 import json

@@ -48,7 +48,7 @@ class ScratchRecovery:
         plan = self._plan(gtids)
         # Do not fail on objects that cannot be recovered, because the report lists them.
         outputs = self.replay(plan, accept_missing=True)
-        incomplete = "" if outputs.verdict == "complete" else outputs.missing_objects or "see the log of verify-replay"
+        incomplete = "" if outputs.verdict == "complete" else outputs.missing_objects or "see the log"
         self.result = ReplayResult(
             transactions=len(plan.gtids),
             last_gtid=str(plan.last.gtid) if plan.last else "",

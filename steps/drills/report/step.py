@@ -1,12 +1,12 @@
 """The `drill-report` step, and `drill-late-report` for a drill that was stopped before its report step."""
 
 import json
-import os
 from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.run_folder import run_folder
 from steps.core.advice import offer
 from steps.core.declare import artifact, input_file, parameter, step
 from steps.core.log import log
@@ -18,7 +18,7 @@ from steps.drills.measurement import FILE as MEASUREMENT
 from steps.drills.report import junit, page
 from steps.drills.report.result import Result, evaluate, to_json
 from steps.drills.verify import FILE as VERIFICATION
-from steps.drills.verify import write_verification
+from steps.drills.verify import remove_verified_rows, write_verification
 from steps.drills.workload import verification as verifications
 
 FILES = ("report.html", "report.json", "report.xml")
@@ -63,6 +63,9 @@ def drill_report(keep_ledger: bool, measurement: Path) -> DrillReportOutputs:
     _announce(result)
     if error := ERRORS.get(result.verdict.outcome):
         raise error(f"{result.verdict.outcome}: {' '.join(result.verdict.reasons)}", outputs=outputs)
+    # After any other verdict, the exit handler removes the rows.
+    if not keep_ledger:
+        remove_verified_rows(measured, verification)
     return outputs
 
 
@@ -78,7 +81,6 @@ def write(result: Result, folder: Path) -> DrillReportOutputs:
     html.write_text(page.render(result))
     json_path.write_text(json.dumps(to_json(result), indent=1) + "\n")
     xml.write_bytes(junit.to_xml(result))
-    bucket_folder = os.environ.get("TIPHYS_ARTIFACT_FOLDER")
     return DrillReportOutputs(
         verdict=result.verdict.outcome.value,
         write_downtime_seconds=round(result.writes.longest, 3),
@@ -87,7 +89,7 @@ def write(result: Result, folder: Path) -> DrillReportOutputs:
         lost_writes=result.lost,
         in_doubt_writes=result.in_doubt,
         new_primary=result.new_primary,
-        report=f"{bucket_folder}/report.html" if bucket_folder else str(html),
+        report=f"{run_folder()}/report.html" if run_folder() else str(html),
         html=html,
         json=json_path,
         xml=xml,
@@ -114,7 +116,7 @@ class LateReportOutputs:
 def drill_late_report() -> LateReportOutputs:
     """Write the report of a drill that was stopped before its report step, if a measurement exists."""
     with closing(Bucket.from_environment(connections=1)) as bucket:
-        return late_report(bucket, os.environ.get("TIPHYS_ARTIFACT_FOLDER", ""), outputs_folder())
+        return late_report(bucket, run_folder(), outputs_folder())
 
 
 def late_report(bucket: Bucket, source: str, folder: Path) -> LateReportOutputs:

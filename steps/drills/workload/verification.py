@@ -175,8 +175,7 @@ def _disagreements(ids_by_pod: Mapping[str, set[tuple[int, int]]]) -> list[LostW
 def verify(kube: Kube, record: ClientHistory, *, keep_ledger: bool = False) -> Verification:
     """Read the test rows on every member and compare them with the clients' records.
 
-    The rows are left for the run's undo step to remove, so this function is safe to retry. If it removed them and the
-    pod was lost before its outputs were saved, the retry would report every write as lost.
+    The rows are left in place, so this function is safe to retry.
 
     If the cluster has no primary, everything is reported as unchecked, so that a failed drill still gets a report.
 

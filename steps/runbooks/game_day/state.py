@@ -1,13 +1,13 @@
 """The state of a game day, saved in the bucket so that a restarted step can resume."""
 
 import json
-import os
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectNotFound
+from steps.clients.s3.run_folder import run_folder
 from steps.runbooks.game_day.plan import Entry
 
 FILE = "game-day.json"
@@ -83,7 +83,7 @@ def now() -> str:
 
 def folder(game_day: str) -> str:
     """Return the game day's folder in the bucket."""
-    return os.environ.get("TIPHYS_ARTIFACT_FOLDER") or f"runs/{game_day}"
+    return run_folder() or f"runs/{game_day}"
 
 
 def to_json(state: State) -> bytes:

@@ -12,6 +12,7 @@ from typing import Any
 import click
 
 from steps.backups.sealed_report import SEALED, SEALED_HELP, how_to_open, must_seal, seal_files
+from steps.clients.s3.run_folder import run_folder
 from steps.cluster.health.finding import CRITICAL, OK, Finding, unknown
 from steps.cluster.health.stalls import findings, routers
 from steps.cluster.health.stalls.screen import screen
@@ -140,7 +141,7 @@ def incident_report(options: IncidentReportOptions) -> IncidentReportOutputs:
         advice=document["advice"],
         health=document["health"],
         primary=document["primary"],
-        report=f"{os.environ.get('TIPHYS_ARTIFACT_FOLDER') or folder}/{HTML}",
+        report=f"{run_folder() or folder}/{HTML}",
         html=folder / HTML,
         json=folder / JSON,
         archive=archive if archive.exists() else None,

@@ -15,6 +15,7 @@ import click
 from steps.backups.binlogs.values import parse_gtids
 from steps.backups.sealed_report import SEALED, SEALED_HELP, how_to_open, must_seal, seal_files
 from steps.clients.mysql.name_pattern import PATTERNS, split_patterns
+from steps.clients.s3.run_folder import run_folder
 from steps.cluster.locks import journal
 from steps.cluster.locks.hold import hold_lock, lock_refusals
 from steps.cluster.model import client
@@ -274,7 +275,7 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
     html, data = write_reports(result, namespace, outputs_folder())
     (conflicts := outputs_folder() / CONFLICTS_FILE).touch()
     (updated := outputs_folder() / UPDATED_FILE).touch()
-    folder = os.environ.get("TIPHYS_ARTIFACT_FOLDER")
+    folder = run_folder()
     undo_gtids = str(result.undo_gtids)
     if len(undo_gtids) > MAX_GTIDS_LENGTH:
         # Omit the GTID set instead of truncating it, because undoing a truncated set would reverse only some batches.

@@ -1,8 +1,7 @@
-"""The `verify-checks` step, which runs all checks on the restored data."""
+"""Runs all checks on the restored data."""
 
 from contextlib import closing
-from dataclasses import dataclass, replace
-from pathlib import Path
+from dataclasses import replace
 
 from steps.backups.catalog.leases import read_lease
 from steps.backups.comparison.definitions import compare_definitions
@@ -17,39 +16,30 @@ from steps.backups.loading.rows import Target
 from steps.backups.loading.strict_mode import definitions_of, lenient_tables
 from steps.backups.restoring.load import release_of
 from steps.backups.restoring.primary import wait_for_primary
-from steps.backups.scratch.records import CHECKS, DataResult, QueryResult, VerificationRequest, now
-from steps.backups.sealed_report import SEALED, SEALED_HELP, how_to_open, must_seal, seal_files
+from steps.backups.scratch.records import DataResult, QueryResult, VerificationRequest, now
+from steps.backups.sealed_report import how_to_open, must_seal, seal_files
 from steps.clients.mysql.connection import query
-from steps.cluster.model import client
+from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
-from steps.core.declare import artifact, step
 from steps.core.errors import StepError
 from steps.core.log import log
 from steps.core.text import join_names
 from steps.orchestration.verification.content import compare_names, compare_tables
 from steps.orchestration.verification.queries import run_queries
 from steps.orchestration.verification.server_failure import TableCrash, watching_server
-from steps.runbooks.verify_backup.handover import load_request, namespace_option, request_file, save_record
+from steps.runbooks.verify_backup.handover import save_record
 from steps.runbooks.verify_backup.physical import CRASHED, check_clone
 from steps.runbooks.verify_backup.step import moment_of
 
 QUERY_RESULTS = "report-queries.json"
 
 
-@dataclass(frozen=True)
-class VerifyChecksOutputs:
-    checks: Path = artifact("Check results for each table, object type and query.", CHECKS, is_input=True)
-    sealed: Path | None = artifact(SEALED_HELP, SEALED, default=None)
+def verify_checks(kube: Kube, request: VerificationRequest) -> DataResult:
+    """Compare the restored data with the backup, check every table, and run the user-defined queries.
 
-
-@step("verify-checks")
-@namespace_option
-@request_file
-def verify_checks(namespace: str, order: Path) -> VerifyChecksOutputs:
-    """Compare the restored data with the backup, check every table, and run the user-defined queries."""
-    request = load_request(order)
-    kube = client.connect(namespace)
+    If backups are encrypted, the results of the queries are only in the sealed report, in the outputs folder.
+    """
     credentials = root_credentials(kube, kube.cluster(request.scratch))
     with (
         closing(request.location.open(request.parallel + 8)) as bucket,
@@ -65,11 +55,10 @@ def verify_checks(namespace: str, order: Path) -> VerifyChecksOutputs:
         elif problems:
             check_server(StepError(f"The checks found: {join_names(problems, 3)}."))
     if not (result.answers and must_seal()):
-        return VerifyChecksOutputs(save_record(CHECKS, result))
-    sealed = seal_files([save_record(QUERY_RESULTS, replace(result, tables=(), kinds=(), notes=()))])
+        return result
+    seal_files([save_record(QUERY_RESULTS, replace(result, tables=(), kinds=(), notes=()))])
     answers = tuple(_without_values(each) for each in result.answers)
-    public = replace(result, answers=answers, notes=(*result.notes, how_to_open(namespace)))
-    return VerifyChecksOutputs(save_record(CHECKS, public), sealed)
+    return replace(result, answers=answers, notes=(*result.notes, how_to_open(kube.namespace)))
 
 
 def _without_values(result: QueryResult) -> QueryResult:

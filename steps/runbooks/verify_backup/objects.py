@@ -1,50 +1,32 @@
-"""The `verify-objects` step, which checks the size and SHA-256 of every file listed in tiphys.json."""
+"""Checks the size and SHA-256 of every file that is listed in tiphys.json."""
 
 import hashlib
 import threading
 import time
 from collections.abc import Callable
 from contextlib import closing
-from dataclasses import dataclass, replace
-from pathlib import Path
+from dataclasses import replace
 
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.verifications import record_damage
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, BaseReference, File, Manifest
-from steps.backups.scratch.records import (
-    OBJECTS,
-    Damage,
-    ObjectsResult,
-    VerificationRequest,
-    load_record,
-)
+from steps.backups.scratch.records import Damage, ObjectsResult, VerificationRequest
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.parallel import map_ahead
 from steps.clients.s3.retry import ObjectNotFound
 from steps.clients.s3.upload import SMALL_BYTES
-from steps.core.declare import artifact, parameter, step
 from steps.core.log import Progress, log
 from steps.core.threads import map_in_threads
-from steps.runbooks.verify_backup.handover import request_file, save_record
 
 READ_BYTES = 1024 * 1024
 """Size of each read, in bytes. Every object that is being read uses one buffer of this size."""
 
 
-@dataclass(frozen=True)
-class VerifyObjectsOutputs:
-    sound: bool = parameter("Whether all files of the backup are present and intact.")
-    objects: Path = artifact("The list of missing or damaged files.", OBJECTS, is_input=True)
-
-
-@step("verify-objects")
-@request_file
-def verify_objects(order: Path) -> VerifyObjectsOutputs:
+def verify_objects(request: VerificationRequest) -> ObjectsResult:
     """Read every file of the backup and compare it with tiphys.json. No MySQL server is needed."""
-    request = load_record(VerificationRequest, order)
     if request.problem:
         result = ObjectsResult(0, 0, 0.0, (Damage(MANIFEST, request.problem),))
     else:
@@ -56,11 +38,10 @@ def verify_objects(order: Path) -> VerifyObjectsOutputs:
             result = check_objects(bucket, backup_prefix(request.backup), manifest, request.parallel)
             if manifest.base:
                 result = _with_base(result, bucket, manifest.base, request)
-    path = save_record(OBJECTS, result)
     for damage in result.damaged:
         log("file-damaged", file=damage.what, why=damage.why)
     log("objects-checked", files=result.files, bytes=result.bytes, damaged=len(result.damaged), seconds=result.seconds)
-    return VerifyObjectsOutputs(not result.damaged, path)
+    return result
 
 
 def _with_base(own: ObjectsResult, bucket: Bucket, base: BaseReference, request: VerificationRequest) -> ObjectsResult:

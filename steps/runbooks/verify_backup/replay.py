@@ -1,11 +1,10 @@
-"""The `verify-replay` step, which replays the binlog archive into the scratch cluster and measures the RPO."""
+"""Replays the binlog archive into the scratch cluster, and measures the RPO."""
 
 import time
 from collections.abc import Mapping
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
-from pathlib import Path
 
 from steps.backups.binlogs.archive.documents import iso
 from steps.backups.binlogs.archive.layout import Extent, archives_of
@@ -22,38 +21,23 @@ from steps.backups.dump_format.manifest import MANIFEST, Manifest
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding.baseline import as_cloned, read_baseline
 from steps.backups.restoring.primary import wait_for_primary
-from steps.backups.scratch.records import REPLAY, ReplayResult, now
+from steps.backups.scratch.records import ReplayResult, VerificationRequest, now
 from steps.backups.scratch.recovery import ScratchRecovery
 from steps.clients.mysql.connection import Credentials
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.model import client
 from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.topology import server_addresses
-from steps.core.declare import artifact, step
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.orchestration.verification.compare import CompareOptions, LiveCluster, SourceComparison, wait_for_archive
 from steps.orchestration.verification.comparison_report import replay_problems
 from steps.orchestration.verification.server_failure import server_failure, watching_server
-from steps.runbooks.verify_backup.handover import load_request, namespace_option, request_file, save_record
 
 
-@dataclass(frozen=True)
-class VerifyReplayOutputs:
-    replay: Path = artifact(
-        "Results of the replay, the RPO measurement and the comparison with the source.", REPLAY, is_input=True
-    )
-
-
-@step("verify-replay")
-@namespace_option
-@request_file
-def verify_replay(namespace: str, order: Path) -> VerifyReplayOutputs:
-    """Replay the binlog archive on the restored backup. A failed replay is reported without failing this step."""
-    request = load_request(order)
-    kube = client.connect(namespace)
+def verify_replay(kube: Kube, request: VerificationRequest) -> ReplayResult:
+    """Replay the binlog archive on the restored backup. A failed replay is a result, and not an error."""
     credentials = root_credentials(kube, kube.cluster(request.scratch))
     primary = wait_for_primary(ClusterHandle(kube, request.scratch, credentials))
     scratch = Target(primary, credentials, is_only_server=request.servers == 1)
@@ -78,7 +62,7 @@ def verify_replay(namespace: str, order: Path) -> VerifyReplayOutputs:
     log("archive-verified", transactions=found.transactions, rpo_seconds=found.rpo_seconds, problem=found.problem)
     if result := found.comparison:
         log("source-compared", tables=result.tables, differences=len(result.differences), reason=result.reason)
-    return VerifyReplayOutputs(save_record(REPLAY, found))
+    return found
 
 
 def _live_cluster(kube: Kube, name: str) -> tuple[Mapping[str, str], Credentials]:

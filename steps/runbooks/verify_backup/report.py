@@ -1,7 +1,6 @@
 """The `verify-report` and `verify-late-report` steps, which decide the verdict and write the report."""
 
 import json
-import os
 from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -29,6 +28,7 @@ from steps.backups.scratch.records import (
 from steps.clients.kube.pods import name_of
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectNotFound
+from steps.clients.s3.run_folder import run_folder
 from steps.cluster.model import client
 from steps.core.advice import manual, offer
 from steps.core.declare import artifact, option, parameter, step
@@ -72,10 +72,9 @@ class VerifyReportOutputs:
 def verify_report() -> VerifyReportOutputs:
     """Decide the verdict from the results of the earlier steps, write the report, and store the verdict in S3."""
     with closing(Bucket.from_environment(connections=2)) as bucket:
-        run_folder = os.environ.get("TIPHYS_ARTIFACT_FOLDER", "")
-        result = read_result(bucket, run_folder, stopped=False)
+        result = read_result(bucket, run_folder(), stopped=False)
         assert result is not None, "verify-prepare always writes the request"
-        reported = publish(bucket, run_folder, result, outputs_folder())
+        reported = publish(bucket, run_folder(), result, outputs_folder())
     if error := ERRORS.get(result.outcome):
         raise error(f"{result.outcome}: {' '.join(result.problems)}", outputs=reported)
     return reported
@@ -90,7 +89,7 @@ def verify_late_report(namespace: str, workflow: str) -> VerifyReportOutputs:
     runs = kube.all("workflows", fields=f"metadata.name={workflow}")
     stopped = any((run.get("spec") or {}).get("shutdown") for run in runs if name_of(run) == workflow)
     with closing(Bucket.from_environment(connections=2)) as bucket:
-        return late_report(bucket, os.environ.get("TIPHYS_ARTIFACT_FOLDER", ""), outputs_folder(), stopped=stopped)
+        return late_report(bucket, run_folder(), outputs_folder(), stopped=stopped)
 
 
 def late_report(bucket: Bucket, place: str, folder: Path, *, stopped: bool) -> VerifyReportOutputs:

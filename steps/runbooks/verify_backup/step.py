@@ -57,7 +57,7 @@ RPO_HELP = (
 class VerifyPrepareOutputs:
     backup: str = parameter("Name of the backup that is verified.", is_global=True)
     rpo_seconds: float | None = parameter(RPO_HELP, is_global=True)
-    full: bool = parameter("Whether the backup will be restored into a scratch cluster.")
+    full: bool = parameter("Whether the backup may be restored into a scratch cluster.")
     order: Path = artifact("The verification request, which the other steps read.", ORDER, is_input=True)
 
 

@@ -222,7 +222,8 @@ def test_corrupt_file_fails_verification_before_the_restore_starts(
     assert (done.phase, done.outputs["verdict"], done.outputs["rto-seconds"]) == ("Failed", "FAIL", "")
     nodes = [node for node in done.workflow["status"]["nodes"].values() if node["type"] == "Pod"]
     codes = {node["templateName"]: (node.get("outputs") or {}).get("exitCode") for node in nodes}
-    assert codes["verify-report"] == "20" and "verify-scratch" not in codes
+    assert codes["verify-report"] == "20" and codes["verify-data"] == "0"
+    assert "scratch-cluster-created" not in platform.logs(done)
     found = report(platform, done)
     assert found["sentence"].startswith(f"{backup.name} fails: shop@item@@0.tsv.zst is damaged: its SHA-256 is")
     assert json.loads(backup.get(f"verifications/{backup.name}/{done.name}.json"))["verdict"] == "FAIL"

@@ -26,7 +26,7 @@ def test_game_day_runs_drills_in_order_and_writes_a_combined_report(
     assert f" to {switch['new-primary']}; no server stops" in switch["plan"] and switch["summary"]
     assert first["status"]["finishedAt"] <= second["status"]["startedAt"]
     assert first["metadata"]["ownerReferences"][0]["uid"] == done.workflow["metadata"]["uid"]
-    # Check that a drill runs only these four pods.
+    # Check that a drill runs only these pods.
     # On a real cluster, each extra pod would add 8 to 10 s because of Argo's 10 s requeue interval.
     assert set(step_phases(first)) == {"drill-preflight", "drill-measure", "drill-report", "drill-undo"}
 

@@ -45,16 +45,16 @@ def test_verification_does_not_take_the_cluster_mutex(spec: dict[str, Any]) -> N
 def test_exit_handler_removes_scratch_cluster_and_reports_failed_runs(spec: dict[str, Any]) -> None:
     found = templates(spec)
     (remove, late), _notify = found[spec["onExit"]]["steps"]
-    assert remove["template"] == "verify-remove" and "when" not in remove
-    assert late["when"] == "{{workflow.status}} != Succeeded"
+    assert (remove["template"], late["template"]) == ("verify-remove", "verify-late-report")
+    assert remove["when"] == late["when"] == "{{workflow.status}} != Succeeded"
 
 
-def test_restore_is_skipped_for_damaged_files_or_mode_objects(spec: dict[str, Any]) -> None:
-    steps = {step["name"]: step for group in templates(spec)["verify-backup"]["steps"] for step in group}
-    assert list(steps) == ["verify-prepare", "verify-objects", "trial", "verify-report"]
-    for condition in ("verify-prepare.outputs.parameters.full", "verify-objects.outputs.parameters.sound"):
-        assert f"{{{{steps.{condition}}}}} == true" in steps["trial"]["when"]
-    assert "when" not in steps["verify-report"]
+def test_success_takes_three_pods_in_a_row_and_needs_the_removal(spec: dict[str, Any]) -> None:
+    (prepare,), (data,), (report, remove) = templates(spec)["verify-backup"]["steps"]
+    names = [step["name"] for step in (prepare, data, report, remove)]
+    assert names == ["verify-prepare", "verify-data", "verify-report", "verify-remove"]
+    assert remove["when"] == "{{steps.verify-prepare.outputs.parameters.full}} == true"
+    assert "continueOn" not in remove and "when" not in report
 
 
 def test_outputs_are_global_and_steps_get_only_the_secrets_they_need(spec: dict[str, Any]) -> None:
@@ -78,9 +78,9 @@ def test_outputs_are_global_and_steps_get_only_the_secrets_they_need(spec: dict[
         if "container" in template
     }
     with_s3 = {name for name, env in variables.items() if "S3_BUCKET" in env}
-    assert with_s3 == set(variables) - {"verify-scratch", "verify-remove", "tiphys-notify", "call"}
+    assert with_s3 == set(variables) - {"verify-remove", "tiphys-notify", "call"}
     with_key = {name for name, env in variables.items() if "TIPHYS_BACKUP_KEY" in env}
-    assert with_key == {"verify-prepare", "verify-restore", "verify-checks", "verify-replay"}
+    assert with_key == {"verify-prepare", "verify-data"}
 
 
 def test_the_local_platform_honours_every_field(spec: dict[str, Any]) -> None:

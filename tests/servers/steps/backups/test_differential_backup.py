@@ -26,7 +26,6 @@ from steps.cluster.model.resource import Cluster
 from steps.core.errors import StepError
 from steps.runbooks.backup import base_choice
 from steps.runbooks.prune_backups.step import make_plan
-from steps.runbooks.verify_backup.handover import save_record
 from steps.runbooks.verify_backup.objects import verify_objects
 from tests.help.backups.differentials import CLUSTER, Interrupted, interrupt_after, listed, prune, restored, take_next
 from tests.help.backups.physical import (
@@ -159,11 +158,10 @@ def test_verification_of_a_differential_finds_damage_in_its_base(bucket, pair, t
     for name, value in (s3_environment(bucket) | {"STEP_OUTPUTS": str(tmp_path)}).items():
         monkeypatch.setenv(name, value)
     request = VerificationRequest("run", "tiphys", CLUSTER, differential.name, "", "objects", now())
-    order = save_record("order.json", request)
-    assert verify_objects.function(order).sound
+    assert not verify_objects(request).damaged
     bucket.put(largest_key(base), bucket.get(largest_key(base))[::-1])
-    outputs = verify_objects.function(order)
-    assert not outputs.sound and f"of the base {base.name}" in outputs.objects.read_text()
+    (damage,) = verify_objects(request).damaged
+    assert damage.what.endswith(f"of the base {base.name}")
     assert [each.verdict for each in listed(bucket).values()] == ["FAIL", "FAIL"]
 
 

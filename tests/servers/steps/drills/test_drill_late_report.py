@@ -104,12 +104,12 @@ def test_no_late_report_without_a_measurement_or_if_a_report_exists(own_moto_buc
 def test_exit_handler_runs_undo_first_and_without_s3() -> None:
     spec = build().to_dict()["spec"]
     templates = {each["name"]: each for each in spec["templates"]}
-    (undo,), (late,), _, (last,) = templates[spec["onExit"]]["steps"]
+    (undo,), (late,), (last,) = templates[spec["onExit"]]["steps"]
     assert last["template"] == "tiphys-notify"
     assert undo["template"] == "drill-undo"
-    not_dry, not_refused = undo["when"].split(" && ")
+    not_dry, not_refused, has_failed = undo["when"].split(" && ")
     assert "dry-run" in not_dry and "internal_unchanged" in not_refused
     assert late["template"] == "drill-late-report"
-    assert late["when"] == undo["when"] + " && {{workflow.status}} != Succeeded"
+    assert late["when"] == undo["when"] and has_failed == "{{workflow.status}} != Succeeded"
     assert not any(item["name"].startswith("S3") for item in templates["drill-undo"]["container"]["env"])
     assert not templates["drill-undo"]["inputs"].get("artifacts")

@@ -223,17 +223,12 @@ def test_timeout_counts_against_a_backup_only_if_mysqld_crashes_with_its_data(
     pod = {"metadata": {"name": "copy-0"}, "status": {"containerStatuses": [status]}}
     at = record.now()
     order = record.VerificationRequest("run", "ns", "shop", "b", "s3://b", "full", at, method="physical")
-    (tmp_path / "order").write_bytes(record.dump_record(order))
-    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
     log = "[ERROR] [MY-011906] [InnoDB] Database page corruption on disk"
     kube = SimpleNamespace(servers=lambda _: [pod], log=lambda *_, **__: log, find_cluster=lambda _: None)
-    monkeypatch.setattr("steps.cluster.model.client.connect", lambda _: kube)
     monkeypatch.setattr("steps.backups.scratch.load.clone_scratch", lambda *_: wait_for_clone(idle_donor(sent=sent)))
     restored = None
     with suppress(VerdictInvalid):
-        restored = record.load_record(
-            record.RestoreResult, verify_restore.function("ns", tmp_path / "order").restoration
-        )
+        restored = verify_restore(kube, order)
     scratch = record.ScratchTimes("scratch", at, at, "8.4.2", 1)
     result = judge(order, record.ObjectsResult(1, 1, 1), scratch, restored, None, ended_at=at)
     assert (result.outcome.name, result.sound) == (outcome, sound)

@@ -91,7 +91,7 @@ def test_measuring_step_that_was_evicted_while_running_is_not_retried():
 
 
 def test_a_drill_that_passes_fails_only_if_it_cannot_be_undone():
-    assert drill().phase == "Succeeded" and started(drill()).count("drill-undo") == 2
+    assert drill().phase == "Succeeded" and started(drill()).count("drill-undo") == 1
     assert drill(undo=End(1)).phase == "Failed"
     assert play("failover-drill", {}, fault="crash", **{"dry-run": "true"}).node(".onExit")["phase"] == "Succeeded"
 
@@ -136,7 +136,6 @@ def test_steps_below_retry_nodes_are_shown_once_and_in_place():
         (0, "onExit", "Succeeded"),
         (1, "drill-undo", "Succeeded"),
         (1, "drill-late-report", "Succeeded"),
-        (1, "drill-undo-again", "Skipped"),
         (1, "tiphys-notify", "Succeeded"),
     ]
     assert "drill-report: main: Error (exit code 20)" in str(tree(run, {}, width=80, messages={}, verbose=True).label)
@@ -149,7 +148,7 @@ def test_a_form_below_a_retry_node_is_shown_as_suspended():
 
 
 def test_succeeded_step_is_shown_as_succeeded_if_a_stop_failed_its_retry_node():
-    run = drill()
+    run = drill(report=End(20))
     run.node(".onExit[0].drill-undo").update(phase="Failed", message="Stopped with strategy 'Stop'")
     assert [(row.phase, row.message) for row in rows(run.workflow) if row.name == "drill-undo"] == [("Succeeded", "")]
 

@@ -452,7 +452,7 @@ spec:
               default: ''
               path: /tmp/outputs/rpo-seconds
           - name: full
-            description: Whether the backup will be restored into a scratch cluster.
+            description: Whether the backup may be restored into a scratch cluster.
             valueFrom:
               default: ''
               path: /tmp/outputs/full
@@ -489,14 +489,14 @@ spec:
           tiphys.dev/size: copying
         labels:
           app.kubernetes.io/part-of: tiphys
-      name: verify-objects
+      name: verify-data
       activeDeadlineSeconds: 315360000
       automountServiceAccountToken: true
       container:
         args: []
         command:
           - step
-          - verify-objects
+          - verify-data
         env:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
@@ -633,8 +633,30 @@ spec:
                 name: tiphys-settings
                 key: retired-backup-key
                 optional: true
+          - name: TIPHYS_BACKUP_KEY
+            valueFrom:
+              secretKeyRef:
+                name: '@BACKUP_KEY_SECRET@'
+                key: key
+                optional: true
+          - name: TIPHYS_BACKUP_KEYS_PREVIOUS
+            valueFrom:
+              secretKeyRef:
+                name: '@BACKUP_KEY_SECRET@'
+                key: previous
+                optional: true
+          - name: TIPHYS_BACKUP_KEY_PASSED
+            value: "true"
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
           - name: TIPHYS_DIGEST_ORDER
             value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
+          - name: TIPHYS_ARTIFACT_FOLDER
+            value: '{{=replace(string(trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')), ''$'', ''$'' + ''$'')}}runs/{{workflow.name}}/{{workflow.uid}}'
           - name: TIPHYS_RUNBOOK
             value: verify-backup
         image: '@IMAGE@'
@@ -675,107 +697,6 @@ spec:
             path: /tmp/outputs/objects.json
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/objects.json'
-        parameters:
-          - name: sound
-            description: Whether all files of the backup are present and intact.
-            valueFrom:
-              default: ''
-              path: /tmp/outputs/sound
-          - name: internal_digest_objects
-            globalName: internal_digest_objects
-            valueFrom:
-              default: ''
-              path: /tmp/outputs/internal_digest_objects
-          - name: next
-            description: What to do next, as a JSON list, best first.
-            globalName: next
-            valueFrom:
-              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
-              path: /tmp/outputs/next
-          - name: summary
-            description: The result in words.
-            globalName: summary
-            valueFrom:
-              default: ''
-              path: /tmp/outputs/summary
-      retryStrategy:
-        backoff:
-          duration: "2s"
-          factor: "2"
-          maxDuration: "87600h"
-        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
-        limit: "3"
-        retryPolicy: Always
-      timeout: "87600h"
-    - metadata:
-        annotations:
-          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
-          karpenter.sh/do-not-disrupt: "true"
-          tiphys.dev/size: steps
-        labels:
-          app.kubernetes.io/part-of: tiphys
-      name: verify-scratch
-      activeDeadlineSeconds: 315360000
-      automountServiceAccountToken: true
-      container:
-        args:
-          - "--namespace={{workflow.namespace}}"
-          - "--workflow={{workflow.name}}"
-        command:
-          - step
-          - verify-scratch
-        env:
-          - name: TIPHYS_WORKFLOW
-            value: '{{workflow.name}}'
-          - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
-          - name: TIPHYS_POD_NAMESPACE
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.namespace
-          - name: TIPHYS_POD_NAME
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.name
-          - name: TIPHYS_POD_UID
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.uid
-          - name: TIPHYS_DIGEST_ORDER
-            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
-          - name: TIPHYS_RUNBOOK
-            value: verify-backup
-        image: '@IMAGE@'
-        resources:
-          limits:
-            cpu: "1"
-            memory: "512Mi"
-          requests:
-            cpu: "50m"
-            memory: "128Mi"
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-              - ALL
-          readOnlyRootFilesystem: true
-          runAsNonRoot: true
-        volumeMounts:
-          - name: tiphys-scratch
-            mountPath: /tmp
-      inputs:
-        artifacts:
-          - name: order-json
-            path: /tmp/inputs/order.json
-        parameters:
-          - name: s3-prefix
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-prefix
-              default: ''
-      outputs:
-        artifacts:
           - name: scratch-json
             archive:
               none: {}
@@ -783,240 +704,6 @@ spec:
             path: /tmp/outputs/scratch.json
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/scratch.json'
-        parameters:
-          - name: internal_digest_scratch
-            globalName: internal_digest_scratch
-            valueFrom:
-              default: ''
-              path: /tmp/outputs/internal_digest_scratch
-          - name: next
-            description: What to do next, as a JSON list, best first.
-            globalName: next
-            valueFrom:
-              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
-              path: /tmp/outputs/next
-          - name: summary
-            description: The result in words.
-            globalName: summary
-            valueFrom:
-              default: ''
-              path: /tmp/outputs/summary
-      retryStrategy:
-        backoff:
-          duration: "2s"
-          factor: "2"
-          maxDuration: "87600h"
-        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
-        limit: "3"
-        retryPolicy: Always
-      timeout: "87600h"
-    - metadata:
-        annotations:
-          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
-          karpenter.sh/do-not-disrupt: "true"
-          tiphys.dev/size: copying
-        labels:
-          app.kubernetes.io/part-of: tiphys
-      name: verify-restore
-      activeDeadlineSeconds: 315360000
-      automountServiceAccountToken: true
-      container:
-        args:
-          - "--namespace={{workflow.namespace}}"
-        command:
-          - step
-          - verify-restore
-        env:
-          - name: TIPHYS_WORKFLOW
-            value: '{{workflow.name}}'
-          - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
-          - name: TIPHYS_POD_NAMESPACE
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.namespace
-          - name: TIPHYS_POD_NAME
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.name
-          - name: TIPHYS_POD_UID
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.uid
-          - name: S3_BUCKET
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: bucket
-          - name: S3_ENDPOINT
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: endpoint
-                optional: true
-          - name: S3_REGION
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: region
-                optional: true
-          - name: AWS_ACCESS_KEY_ID
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: accessKey
-                optional: true
-          - name: AWS_SECRET_ACCESS_KEY
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: secretKey
-                optional: true
-          - name: AWS_SESSION_TOKEN
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: sessionToken
-                optional: true
-          - name: S3_PROFILE
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: profile
-                optional: true
-          - name: S3_CREDENTIALS
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: credentials
-                optional: true
-          - name: S3_CA_BUNDLE
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: caBundle
-                optional: true
-          - name: S3_PATH_STYLE
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-path-style
-                optional: true
-          - name: S3_SERVER_SIDE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-server-side-encryption
-                optional: true
-          - name: S3_KMS_KEY_ID
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-kms-key-id
-                optional: true
-          - name: S3_STORAGE_CLASS
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-storage-class
-                optional: true
-          - name: S3_CHECKSUM
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-checksum
-                optional: true
-          - name: S3_TIMEOUT_SECONDS
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-timeout-seconds
-                optional: true
-          - name: S3_PREFIX
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-prefix
-                optional: true
-          - name: TIPHYS_INSTALLATION_ID
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: installation-id
-                optional: true
-          - name: TIPHYS_USED_BACKUP_KEY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-encryption
-                key: used-key
-                optional: true
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
-          - name: TIPHYS_RETIRED_BACKUP_KEY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: retired-backup-key
-                optional: true
-          - name: TIPHYS_BACKUP_KEY
-            valueFrom:
-              secretKeyRef:
-                name: '@BACKUP_KEY_SECRET@'
-                key: key
-                optional: true
-          - name: TIPHYS_BACKUP_KEYS_PREVIOUS
-            valueFrom:
-              secretKeyRef:
-                name: '@BACKUP_KEY_SECRET@'
-                key: previous
-                optional: true
-          - name: TIPHYS_BACKUP_KEY_PASSED
-            value: "true"
-          - name: TIPHYS_CLONE_NETWORKS
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: clone-networks
-                optional: true
-          - name: TIPHYS_DIGEST_ORDER
-            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
-          - name: TIPHYS_RUNBOOK
-            value: verify-backup
-        image: '@IMAGE@'
-        resources:
-          limits:
-            cpu: "4"
-            memory: "2Gi"
-          requests:
-            cpu: "250m"
-            memory: "320Mi"
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-              - ALL
-          readOnlyRootFilesystem: true
-          runAsNonRoot: true
-        volumeMounts:
-          - name: tiphys-scratch
-            mountPath: /tmp
-      inputs:
-        artifacts:
-          - name: order-json
-            path: /tmp/inputs/order.json
-        parameters:
-          - name: s3-prefix
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-prefix
-              default: ''
-      outputs:
-        artifacts:
           - name: restoration-json
             archive:
               none: {}
@@ -1024,250 +711,6 @@ spec:
             path: /tmp/outputs/restoration.json
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/restoration.json'
-        parameters:
-          - name: restored
-            description: Whether the restore succeeded.
-            valueFrom:
-              default: ''
-              path: /tmp/outputs/restored
-          - name: replay
-            description: Whether the binlog archive will be replayed on the restored backup.
-            valueFrom:
-              default: ''
-              path: /tmp/outputs/replay
-          - name: internal_digest_restoration
-            globalName: internal_digest_restoration
-            valueFrom:
-              default: ''
-              path: /tmp/outputs/internal_digest_restoration
-          - name: next
-            description: What to do next, as a JSON list, best first.
-            globalName: next
-            valueFrom:
-              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
-              path: /tmp/outputs/next
-          - name: summary
-            description: The result in words.
-            globalName: summary
-            valueFrom:
-              default: ''
-              path: /tmp/outputs/summary
-      retryStrategy:
-        backoff:
-          duration: "2s"
-          factor: "2"
-          maxDuration: "87600h"
-        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
-        limit: "3"
-        retryPolicy: Always
-      timeout: "87600h"
-    - metadata:
-        annotations:
-          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
-          karpenter.sh/do-not-disrupt: "true"
-          tiphys.dev/size: copying
-        labels:
-          app.kubernetes.io/part-of: tiphys
-      name: verify-checks
-      activeDeadlineSeconds: 315360000
-      automountServiceAccountToken: true
-      container:
-        args:
-          - "--namespace={{workflow.namespace}}"
-        command:
-          - step
-          - verify-checks
-        env:
-          - name: TIPHYS_WORKFLOW
-            value: '{{workflow.name}}'
-          - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
-          - name: TIPHYS_POD_NAMESPACE
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.namespace
-          - name: TIPHYS_POD_NAME
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.name
-          - name: TIPHYS_POD_UID
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.uid
-          - name: S3_BUCKET
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: bucket
-          - name: S3_ENDPOINT
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: endpoint
-                optional: true
-          - name: S3_REGION
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: region
-                optional: true
-          - name: AWS_ACCESS_KEY_ID
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: accessKey
-                optional: true
-          - name: AWS_SECRET_ACCESS_KEY
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: secretKey
-                optional: true
-          - name: AWS_SESSION_TOKEN
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: sessionToken
-                optional: true
-          - name: S3_PROFILE
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: profile
-                optional: true
-          - name: S3_CREDENTIALS
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: credentials
-                optional: true
-          - name: S3_CA_BUNDLE
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: caBundle
-                optional: true
-          - name: S3_PATH_STYLE
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-path-style
-                optional: true
-          - name: S3_SERVER_SIDE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-server-side-encryption
-                optional: true
-          - name: S3_KMS_KEY_ID
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-kms-key-id
-                optional: true
-          - name: S3_STORAGE_CLASS
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-storage-class
-                optional: true
-          - name: S3_CHECKSUM
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-checksum
-                optional: true
-          - name: S3_TIMEOUT_SECONDS
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-timeout-seconds
-                optional: true
-          - name: S3_PREFIX
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-prefix
-                optional: true
-          - name: TIPHYS_INSTALLATION_ID
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: installation-id
-                optional: true
-          - name: TIPHYS_USED_BACKUP_KEY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-encryption
-                key: used-key
-                optional: true
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
-          - name: TIPHYS_RETIRED_BACKUP_KEY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: retired-backup-key
-                optional: true
-          - name: TIPHYS_BACKUP_KEY
-            valueFrom:
-              secretKeyRef:
-                name: '@BACKUP_KEY_SECRET@'
-                key: key
-                optional: true
-          - name: TIPHYS_BACKUP_KEYS_PREVIOUS
-            valueFrom:
-              secretKeyRef:
-                name: '@BACKUP_KEY_SECRET@'
-                key: previous
-                optional: true
-          - name: TIPHYS_BACKUP_KEY_PASSED
-            value: "true"
-          - name: TIPHYS_CLONE_NETWORKS
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: clone-networks
-                optional: true
-          - name: TIPHYS_DIGEST_ORDER
-            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
-          - name: TIPHYS_RUNBOOK
-            value: verify-backup
-        image: '@IMAGE@'
-        resources:
-          limits:
-            cpu: "4"
-            memory: "2Gi"
-          requests:
-            cpu: "250m"
-            memory: "320Mi"
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-              - ALL
-          readOnlyRootFilesystem: true
-          runAsNonRoot: true
-        volumeMounts:
-          - name: tiphys-scratch
-            mountPath: /tmp
-      inputs:
-        artifacts:
-          - name: order-json
-            path: /tmp/inputs/order.json
-        parameters:
-          - name: s3-prefix
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-prefix
-              default: ''
-      outputs:
-        artifacts:
           - name: checks-json
             archive:
               none: {}
@@ -1275,6 +718,13 @@ spec:
             path: /tmp/outputs/checks.json
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/checks.json'
+          - name: replay-json
+            archive:
+              none: {}
+            optional: true
+            path: /tmp/outputs/replay.json
+            s3:
+              key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/replay.json'
           - name: report-sealed
             archive:
               none: {}
@@ -1283,247 +733,26 @@ spec:
             s3:
               key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report.sealed'
         parameters:
+          - name: internal_digest_objects
+            globalName: internal_digest_objects
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_objects
+          - name: internal_digest_scratch
+            globalName: internal_digest_scratch
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_scratch
+          - name: internal_digest_restoration
+            globalName: internal_digest_restoration
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/internal_digest_restoration
           - name: internal_digest_checks
             globalName: internal_digest_checks
             valueFrom:
               default: ''
               path: /tmp/outputs/internal_digest_checks
-          - name: next
-            description: What to do next, as a JSON list, best first.
-            globalName: next
-            valueFrom:
-              default: '[{"reason": "The run did not finish.", "risk": "none", "runbook": "check-cluster", "parameters": {"cluster": "{{workflow.parameters.cluster}}"}}]'
-              path: /tmp/outputs/next
-          - name: summary
-            description: The result in words.
-            globalName: summary
-            valueFrom:
-              default: ''
-              path: /tmp/outputs/summary
-      retryStrategy:
-        backoff:
-          duration: "2s"
-          factor: "2"
-          maxDuration: "87600h"
-        expression: (asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error') || lastRetry.message startsWith 'Pod was rejected' || (lastRetry.exitCode == '-1' && lastRetry.message matches '^(The node was low on|Pod was terminated in)')
-        limit: "3"
-        retryPolicy: Always
-      timeout: "87600h"
-    - metadata:
-        annotations:
-          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
-          karpenter.sh/do-not-disrupt: "true"
-          tiphys.dev/size: copying
-        labels:
-          app.kubernetes.io/part-of: tiphys
-      name: verify-replay
-      activeDeadlineSeconds: 315360000
-      automountServiceAccountToken: true
-      container:
-        args:
-          - "--namespace={{workflow.namespace}}"
-        command:
-          - step
-          - verify-replay
-        env:
-          - name: TIPHYS_WORKFLOW
-            value: '{{workflow.name}}'
-          - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.10.0"
-          - name: TIPHYS_POD_NAMESPACE
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.namespace
-          - name: TIPHYS_POD_NAME
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.name
-          - name: TIPHYS_POD_UID
-            valueFrom:
-              fieldRef:
-                fieldPath: metadata.uid
-          - name: S3_BUCKET
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: bucket
-          - name: S3_ENDPOINT
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: endpoint
-                optional: true
-          - name: S3_REGION
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: region
-                optional: true
-          - name: AWS_ACCESS_KEY_ID
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: accessKey
-                optional: true
-          - name: AWS_SECRET_ACCESS_KEY
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: secretKey
-                optional: true
-          - name: AWS_SESSION_TOKEN
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: sessionToken
-                optional: true
-          - name: S3_PROFILE
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: profile
-                optional: true
-          - name: S3_CREDENTIALS
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: credentials
-                optional: true
-          - name: S3_CA_BUNDLE
-            valueFrom:
-              secretKeyRef:
-                name: '@S3_SECRET@'
-                key: caBundle
-                optional: true
-          - name: S3_PATH_STYLE
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-path-style
-                optional: true
-          - name: S3_SERVER_SIDE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-server-side-encryption
-                optional: true
-          - name: S3_KMS_KEY_ID
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-kms-key-id
-                optional: true
-          - name: S3_STORAGE_CLASS
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-storage-class
-                optional: true
-          - name: S3_CHECKSUM
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-checksum
-                optional: true
-          - name: S3_TIMEOUT_SECONDS
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-timeout-seconds
-                optional: true
-          - name: S3_PREFIX
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-prefix
-                optional: true
-          - name: TIPHYS_INSTALLATION_ID
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: installation-id
-                optional: true
-          - name: TIPHYS_USED_BACKUP_KEY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-encryption
-                key: used-key
-                optional: true
-          - name: TIPHYS_REQUIRE_ENCRYPTION
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: require-encryption
-                optional: true
-          - name: TIPHYS_RETIRED_BACKUP_KEY
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: retired-backup-key
-                optional: true
-          - name: TIPHYS_BACKUP_KEY
-            valueFrom:
-              secretKeyRef:
-                name: '@BACKUP_KEY_SECRET@'
-                key: key
-                optional: true
-          - name: TIPHYS_BACKUP_KEYS_PREVIOUS
-            valueFrom:
-              secretKeyRef:
-                name: '@BACKUP_KEY_SECRET@'
-                key: previous
-                optional: true
-          - name: TIPHYS_BACKUP_KEY_PASSED
-            value: "true"
-          - name: TIPHYS_CLONE_NETWORKS
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: clone-networks
-                optional: true
-          - name: TIPHYS_DIGEST_ORDER
-            value: '{{=replace(string(workflow.outputs?.parameters?.internal_digest_order ?? false), ''$'', ''$'' + ''$'')}}'
-          - name: TIPHYS_RUNBOOK
-            value: verify-backup
-        image: '@IMAGE@'
-        resources:
-          limits:
-            cpu: "4"
-            memory: "2Gi"
-          requests:
-            cpu: "250m"
-            memory: "320Mi"
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-              - ALL
-          readOnlyRootFilesystem: true
-          runAsNonRoot: true
-        volumeMounts:
-          - name: tiphys-scratch
-            mountPath: /tmp
-      inputs:
-        artifacts:
-          - name: order-json
-            path: /tmp/inputs/order.json
-        parameters:
-          - name: s3-prefix
-            valueFrom:
-              configMapKeyRef:
-                name: tiphys-settings
-                key: s3-prefix
-              default: ''
-      outputs:
-        artifacts:
-          - name: replay-json
-            archive:
-              none: {}
-            optional: true
-            path: /tmp/outputs/replay.json
-            s3:
-              key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/replay.json'
-        parameters:
           - name: internal_digest_replay
             globalName: internal_digest_replay
             valueFrom:
@@ -2181,63 +1410,6 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "10m"
-    - name: trial
-      inputs:
-        artifacts:
-          - name: order-json
-      retryStrategy:
-        backoff:
-          duration: "1s"
-          maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
-      steps:
-        - - name: verify-scratch
-            arguments:
-              artifacts:
-                - name: order-json
-                  from: '{{inputs.artifacts.order-json}}'
-            template: verify-scratch
-        - - name: verify-restore
-            arguments:
-              artifacts:
-                - name: order-json
-                  from: '{{inputs.artifacts.order-json}}'
-            template: verify-restore
-        - - name: verify-checks
-            arguments:
-              artifacts:
-                - name: order-json
-                  from: '{{inputs.artifacts.order-json}}'
-            template: verify-checks
-            when: '{{steps.verify-restore.outputs.parameters.restored}} == true'
-        - - name: verify-replay
-            arguments:
-              artifacts:
-                - name: order-json
-                  from: '{{inputs.artifacts.order-json}}'
-            template: verify-replay
-            when: '{{steps.verify-restore.outputs.parameters.replay}} == true'
-    - name: afterwards
-      steps:
-        - - name: verify-remove
-            arguments:
-              parameters:
-                - name: cluster
-                  value: '{{workflow.parameters.cluster}}'
-            template: verify-remove
-          - name: verify-late-report
-            continueOn:
-              error: true
-              failed: true
-            template: verify-late-report
-            when: '{{workflow.status}} != Succeeded'
-        - - name: tiphys-notify
-            continueOn:
-              error: true
-              failed: true
-            template: tiphys-notify
-            when: '{{workflow.status}} != Succeeded'
     - name: verify-backup
       retryStrategy:
         backoff:
@@ -2282,26 +1454,50 @@ spec:
                 - name: accept
                   value: '{{workflow.parameters.accept}}'
             template: verify-prepare
-        - - name: verify-objects
+        - - name: verify-data
             arguments:
               artifacts:
                 - name: order-json
                   from: '{{steps.verify-prepare.outputs.artifacts.order-json}}'
-            template: verify-objects
-        - - name: trial
-            arguments:
-              artifacts:
-                - name: order-json
-                  from: '{{steps.verify-prepare.outputs.artifacts.order-json}}'
-            template: trial
-            when: '{{steps.verify-prepare.outputs.parameters.full}} == true && {{steps.verify-objects.outputs.parameters.sound}} == true'
+            template: verify-data
         - - name: verify-report
             template: verify-report
+          - name: verify-remove
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+            template: verify-remove
+            when: '{{steps.verify-prepare.outputs.parameters.full}} == true'
       synchronization:
         semaphores:
           - configMapKeyRef:
               name: tiphys-slots
               key: max-concurrent-verifications
+    - name: afterwards
+      steps:
+        - - name: verify-remove
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+            continueOn:
+              error: true
+              failed: true
+            template: verify-remove
+            when: '{{workflow.status}} != Succeeded'
+          - name: verify-late-report
+            continueOn:
+              error: true
+              failed: true
+            template: verify-late-report
+            when: '{{workflow.status}} != Succeeded'
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+            when: '{{workflow.status}} != Succeeded'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -31,7 +31,6 @@ from steps.backups.scratch.records import (
     UserQuery,
     VerificationRequest,
     dump_record,
-    load_record,
 )
 from steps.clients.mysql.connection import query, session
 from steps.clients.s3.bucket import Bucket
@@ -435,7 +434,7 @@ def test_encrypted_backup_needs_its_key_for_rows_but_not_for_files(
 def test_finding_is_discarded_only_if_the_server_lacked_memory(world: BackedUpServer, monkeypatch, tmp_path) -> None:
     pod = {"metadata": {"name": "scratch-0"}, "status": {"podIP": ADDRESS}}
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
-    monkeypatch.setattr(checks.client, "connect", lambda _: Mock(servers=lambda _: [pod]))
+    kube = Mock(servers=lambda _: [pod])
     monkeypatch.setattr(checks, "wait_for_primary", lambda *_: ADDRESS)
     monkeypatch.setattr(Location, "open", lambda *_: world.bucket)
     monkeypatch.setattr(Bucket, "close", lambda _: None)
@@ -444,8 +443,7 @@ def test_finding_is_discarded_only_if_the_server_lacked_memory(world: BackedUpSe
 
     def run(sql: str) -> DataResult:
         request = dataclasses.replace(world.order, run="memory", questions=(UserQuery("q", sql, 0),))
-        (tmp_path / "order").write_bytes(dump_record(request))
-        return load_record(DataResult, checks.verify_checks.function("tiphys", tmp_path / "order").checks)
+        return checks.verify_checks(kube, request)
 
     assert run("SELECT * FROM nowhere.t").answers[0].bad
     hints = "/*+ SET_VAR(sort_buffer_size = 32768) SET_VAR(max_sort_length = 1000000) */"

@@ -9,8 +9,8 @@ from click.testing import CliRunner
 from steps.backups.scratch import records
 from steps.core.digests import digest_of, digest_variable
 from steps.core.errors import Refused
+from steps.runbooks.verify_backup.data import verify_data
 from steps.runbooks.verify_backup.report import RECORDS, read_result
-from steps.runbooks.verify_backup.restore import verify_restore
 from tests.help.runbooks.verify_results import ORDER
 
 WRITTEN = records.dump_record(ORDER)
@@ -26,7 +26,7 @@ def only_the_order_was_written(monkeypatch):
 def test_step_refuses_a_replaced_order(tmp_path):
     (tmp_path / records.ORDER).write_bytes(REPLACED)
     environment = {"STEP_INPUTS": str(tmp_path), "STEP_OUTPUTS": str(tmp_path)}
-    done = CliRunner().invoke(verify_restore, ["--namespace=orders"], env=environment)
+    done = CliRunner().invoke(verify_data, [], env=environment)
     assert done.exit_code == Refused.exit_code and "order.json in the bucket is not the file" in done.stderr
 
 
