@@ -2,6 +2,7 @@
 
 The statements for one table run in the order of the file, on one connection. They are spread over all connections only
 if the order cannot matter: they are plain INSERTs of one form, and the first generated no AUTO_INCREMENT value.
+Nothing else runs beside statements that depend on other tables.
 """
 
 import re
@@ -17,7 +18,7 @@ from steps.clients.mysql.connection import query
 from steps.clients.mysql.tokens import Name
 from steps.core.errors import StepError
 from steps.sql_import.joining import join_rows
-from steps.sql_import.reading.model import MIB, Rows
+from steps.sql_import.reading.model import MIB, OrderedRows, Rows
 from steps.sql_import.statements import StagingSession
 
 TRANSACTION_BYTES = MIB // 2
@@ -93,7 +94,10 @@ class RowLoader:
     def _submit(self) -> None:
         batch, size = self._batch, self._batch_bytes
         self._batch, self._batch_bytes = [], 0
-        form = _common_form(batch) if len(self._sessions) > 1 else None
+        runs_alone = any(isinstance(rows, OrderedRows) for rows in batch)
+        if runs_alone:
+            self._wait(0)
+        form = _common_form(batch) if len(self._sessions) > 1 and not runs_alone else None
         table = self._tables.get(batch[0].name)
         if table and (form is None or form != table.form or table.first.result()):
             if table.spread:
@@ -105,7 +109,7 @@ class RowLoader:
         future = self._threads[number].submit(self._insert, number, batch, bool(table and table.spread))
         self._tables.setdefault(batch[0].name, _Table(number, form, future))
         self._queued.append((future, max(size, QUEUED_BYTES // 256)))
-        self._wait(QUEUED_BYTES)
+        self._wait(0 if runs_alone else QUEUED_BYTES)
 
     def _insert(self, number: int, batch: list[Rows], spread: bool) -> bool:
         """Run one transaction, and return whether it generated an AUTO_INCREMENT value."""

@@ -38,7 +38,8 @@ def stage(target: Target, state: Restore, found: FileContents, todo: Iterable[Ac
         if target.others:  # A secondary leaves the group if a table is valid only without strict mode.
             query(tables.connection, "SET innodb_strict_mode = DEFAULT")
         alters = stack.enter_context(limited.session(ALTER_TIMEOUT_SECONDS))
-        indexes = RemovedIndexes(alters, names.schemas, found.row_bytes)
+        # A foreign key that is checked must exist during the load, and so must the indexes that it uses.
+        indexes = RemovedIndexes(alters, names.schemas, {} if found.checks_keys else found.row_bytes)
         loader = stack.enter_context(closing(RowLoader(others)))
         for action in todo:
             target.check_appliers()

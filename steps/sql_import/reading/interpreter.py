@@ -7,6 +7,7 @@ from functools import lru_cache
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.tokens import Cursor, Name
 from steps.sql_import.reading import programs, tables
+from steps.sql_import.reading.dependencies import MAX_COPIED_BYTES, copy_in, parents_of
 from steps.sql_import.reading.model import (
     MAX_DEFINITION_BYTES,
     Action,
@@ -17,6 +18,7 @@ from steps.sql_import.reading.model import (
     FileContents,
     Key,
     NotPlain,
+    OrderedRows,
     RawStatement,
     Rows,
     Session,
@@ -57,7 +59,7 @@ class _Table:
     line: int
     has_key: bool
     accepts_counter: bool
-    has_parents: bool
+    parents: set[Name]
     visible: list[str]
     generated: set[str]
     has_rows: bool = False
@@ -80,6 +82,7 @@ class Interpreter:
         self.tables: dict[Name, _Table] = {}
         self.constraints: dict[tuple[str, ...], Name] = {}
         self._dropped: dict[Key, int] = {}
+        self._parents: set[Name] = set()
         self._uncommitted = False
         self._timestamps = TimestampColumns()
         self._use(self.options.default_schema.lower() if self.options.fold_case else self.options.default_schema)
@@ -141,25 +144,60 @@ class Interpreter:
     def _insert(self, sql: bytes, checked: bool) -> list[Action]:
         session = self.variables.session
         if not (head := INSERT_HEAD.match(sql)):
-            raise NotPlain(ONLY_VALUES)
+            return [self._copy(sql)]
         name = table_name(head["table"], session, self.options.fold_case)
         if is_system(name):
             return self._skip("system schemas")
-        table = self._table(name)
-        if table.has_triggers or (table.has_parents and not self.variables.is_set("foreign_key_checks", "0")):
-            raise NotPlain(f"the rows of {name} fire a trigger or need foreign key checks")
+        table = self._fill(name, len(sql))
         self._timestamps.check_rows(name, sql, session)
-        self._uncommitted = not self.variables.is_set("autocommit", "1")
-        table.has_rows = True
-        self.survey.row_bytes[name] += len(sql)
+        replaces_parents = name in self._parents and sql[:1] in b"Rr"
+        checks_keys = bool(table.parents or replaces_parents) and self._checks_keys(table.parents)
+        kind = OrderedRows if checks_keys else Rows
+        if checks_keys:
+            session = replace(session, foreign_key_checks=True)
+            self.survey.checks_keys = True
         ranges = [(head.end(), len(sql))] if checked else batches(sql, head.end(), session.quoting)
         if generated := self._generated_positions(table, head["columns"]):
             self.survey.adapt("values of generated columns left to the server")
         result: list[Action] = []
         for start, end in ranges if self.second_pass else ():
             rows = with_defaults(sql[start:end], generated, session.quoting) if generated else sql[start:end]
-            result.append(Rows(self.survey.line, session, "table", name, head[0] + rows))
+            result.append(kind(self.survey.line, session, "table", name, head[0] + rows))
         return result
+
+    def _copy(self, sql: bytes) -> Action:
+        """Accept an INSERT ... SELECT from a small table that the file has filled."""
+        copy = copy_in(self._text(sql)) if len(sql) <= MAX_COPIED_BYTES else None
+        if copy is None or copy.source not in self.tables or copy.source in self.survey.converted:
+            raise NotPlain(ONLY_VALUES)
+        size = self.survey.row_bytes[copy.source]
+        if size > MAX_COPIED_BYTES:
+            raise NotPlain(f"the statement copies many rows from {copy.source}")
+        table = self._fill(copy.target, size)
+        checks_keys = bool(table.parents) and self._checks_keys(table.parents)
+        self.survey.checks_keys |= checks_keys
+        session = replace(self.variables.session, foreign_key_checks=checks_keys)
+        return OrderedRows(self.survey.line, session, "table", copy.target, sql)
+
+    def _fill(self, name: Name, size: int) -> _Table:
+        """Record that a table gets rows, which take `size` bytes as SQL."""
+        table = self._table(name)
+        if table.has_triggers:
+            raise NotPlain(f"the rows of {name} fire a trigger")
+        self._uncommitted = not self.variables.is_set("autocommit", "1")
+        table.has_rows = True
+        self.survey.row_bytes[name] += size
+        return table
+
+    def _checks_keys(self, parents: set[Name]) -> bool:
+        """Return whether the file has foreign key checks on. The staging schemas must then have the `parents`."""
+        if self.variables.is_set("foreign_key_checks", "0"):
+            return False
+        if not self.variables.is_set("foreign_key_checks", "1"):
+            raise NotPlain("foreign_key_checks is neither 0 nor 1")
+        if missing := parents - self.tables.keys():
+            raise NotPlain(f"a foreign key refers to {min(missing)}, which the file has not created")
+        return True
 
     def _generated_positions(self, table: _Table, columns: bytes | None) -> set[int]:
         """Find the generated columns in a row. mariadb-dump writes their values, which MySQL rejects."""
@@ -221,14 +259,20 @@ class Interpreter:
         number = self.survey.statements
         tables.adapt_create(text, self.survey)
         tables.adapt_constraint_names(text, name, self.constraints, self.survey)
-        definition, has_parents = tables.definition(text), "REFERENCES" in text.words
-        if text.words.count("REFERENCES") > len(re.findall(r"CONSTRAINT \w* FOREIGN KEY \(", " ".join(text.words))):
-            raise NotPlain("a foreign key has no name")
+        definition, parents = tables.definition(text), parents_of(text, name)
+        if parents:
+            self._checks_keys(parents - {name})
+        # The swap adds a key to any other table again, which would rename the index of an unnamed key.
+        are_staged = all(each == name or (each in self.tables and each.schema == name.schema) for each in parents)
+        named_keys = re.findall(r"CONSTRAINT \w* FOREIGN KEY \(", " ".join(text.words))
+        if not are_staged and text.words.count("REFERENCES") > len(named_keys):
+            raise NotPlain("a foreign key without a name refers to a table that its schema does not have yet")
+        self._parents |= parents
         options = text.cursor.rest()
         if options.skip_to("ENGINE") and options.peek(options.peek().word == "=").value.upper() != "INNODB":
             self.survey.converted.add(name)
             is_grouped = any(definition.counter in key[1:] for key in definition.unique.values())
-            if has_parents or is_grouped or text.session.sql_mode == self.options.sql_mode:
+            if parents or is_grouped or text.session.sql_mode == self.options.sql_mode:
                 raise NotPlain(f"the result may depend on the engine of {name}")
         accepts_counter = not definition.counter and "PARTITION" not in text.words
         generated = {column.name for column in definition.columns if column.generated}
@@ -237,7 +281,7 @@ class Interpreter:
             self.survey.line,
             bool(definition.key),
             accepts_counter,
-            has_parents,
+            parents,
             tables.visible_columns(text),
             generated,
         )

@@ -56,7 +56,7 @@ class RawStatement(NamedTuple):
 class Session:
     """The default schema and session variables that the file has set for a statement.
 
-    A plain dump turns off the checks of its foreign keys. Run all actions with `foreign_key_checks=0`.
+    `foreign_key_checks` is set only for `OrderedRows`.
     """
 
     schema: str = ""
@@ -64,6 +64,7 @@ class Session:
     collation_connection: str = ""
     sql_mode: str = DEFAULT_SQL_MODE
     time_zone: str = ""
+    foreign_key_checks: bool = False
 
     @property
     def quoting(self) -> int:
@@ -77,7 +78,7 @@ class Session:
         zone = f"'{self.time_zone}'" if self.time_zone else "DEFAULT"
         return (
             f"SET NAMES '{self.character_set_client}'{collation}, character_set_results = utf8mb4, "
-            f"sql_mode = '{self.sql_mode}', time_zone = {zone}"
+            f"sql_mode = '{self.sql_mode}', time_zone = {zone}, foreign_key_checks = {self.foreign_key_checks:d}"
         )
 
 
@@ -105,6 +106,10 @@ class Create(Action):
 
 class Rows(Action):
     """Inserts rows into a table that the file created and that has no trigger yet."""
+
+
+class OrderedRows(Rows):
+    """Rows that depend on other tables. They need all earlier rows of the file, and must not see any later ones."""
 
 
 class Alter(Action):
@@ -180,6 +185,7 @@ class FileContents:
         enabled_events: The events to enable after the import.
         refusals: Reasons such as "line 7: ...", for `Refused.because`. The file can be imported if there are none.
         row_bytes: The size of the INSERT statements for each table.
+        checks_keys: Whether any rows are inserted with foreign key checks.
         keyless: The numbers of the CREATE TABLE statements that get an invisible primary key.
         qualifiers: The names before a period in views and stored programs, in lowercase. Each could be a schema.
         script: The line and the reason why the file is not a plain dump, or an empty string.
@@ -197,6 +203,7 @@ class FileContents:
     refusals: list[str] = field(default_factory=list)
     statements: int = 0
     row_bytes: Counter[Name] = field(default_factory=Counter)
+    checks_keys: bool = False
     keyless: set[int] = field(default_factory=set)
     line: int = 0
     """The line of the statement that is being read."""

@@ -17,7 +17,18 @@ from tests.help.runbooks.import_sql import SHOP, import_text
 ITEM = "CREATE TABLE item (id INT AUTO_INCREMENT PRIMARY KEY, label VARCHAR(30));\n"
 PART = "CREATE TABLE part (id INT PRIMARY KEY, item INT, FOREIGN KEY (item) REFERENCES item (id) ON DELETE CASCADE);\n"
 NAMED = PART.replace("FOREIGN", "CONSTRAINT whole FOREIGN")
+FILLED = f"{ITEM}{PART}INSERT INTO item (label) VALUES ('a'), ('b'); INSERT INTO part VALUES (1, 1), (2, 2);"
+COPY = "INSERT INTO item (label) SELECT label FROM item ORDER BY id;"
 PLAIN = {
+    "the quickstart's file": (Path(__file__).parents[4] / "examples/shop.sql")
+    .read_text()
+    .replace("CREATE DATABASE shop;", ""),
+    "replace that cascades": f"{FILLED} REPLACE INTO item VALUES (1, 'new');",
+    "ignored orphan": f"{FILLED} INSERT IGNORE INTO part VALUES (3, 3); INSERT INTO item VALUES (3, 'late');",
+    "key to its own table": "CREATE TABLE n (id INT KEY, up INT, FOREIGN KEY (up) REFERENCES n (id));"
+    + "".join(f"INSERT INTO n VALUES ({n + 1}, {n or 'NULL'});" for n in range(20)),
+    "key in a column": f"{ITEM} CREATE TABLE c (id INT KEY, item INT REFERENCES item (id)); INSERT c VALUES (1, NULL);",
+    "copies": f"{FILLED}{COPY}{COPY} INSERT INTO part SELECT id + 10, id FROM item WHERE (id % 2) IN (1) LIMIT 3;",
     "missing parent": f"SET foreign_key_checks = 0; {NAMED} INSERT INTO part VALUES (4, 5);",
     "old header, national string, no last delimiter": f"-- MySQL dump 10.8\n{ITEM} INSERT INTO item VALUES (1, N'ä')",
     "use with a delimiter": "DELIMITER $$\nUSE shop$$\nCREATE PROCEDURE p() BEGIN DO 1; END$$\n",
@@ -25,6 +36,11 @@ PLAIN = {
 }
 SCRIPTS = {
     "unnamed key to a missing parent": f"SET foreign_key_checks = 0; {PART} INSERT INTO part VALUES (4, 5);",
+    "copy with a function": f"{FILLED} INSERT INTO item (label) SELECT DATABASE() FROM item;",
+    "copy from two tables": f"{FILLED} INSERT INTO part SELECT 9, 1 FROM item, part LIMIT 1;",
+    "copy with a qualified name": f"{FILLED} INSERT INTO item (label) SELECT label FROM shop.item;",
+    "copy of a variable": f"{FILLED} SET @a = 'x'; INSERT INTO item (label) SELECT @a FROM item;",
+    "copies that grow": ITEM + "INSERT INTO item (label) VALUES ('a');" + 13 * COPY,
     "schema options": f"ALTER DATABASE COLLATE latin1_bin; {ITEM}",
     "expressions": f"""{ITEM} SET @old = @@unique_checks; SET unique_checks = IF(@old IS NULL, 1, @old);
         SET timestamp = 1e9, auto_increment_increment = 7; SELECT @a := 'x'\\G
@@ -45,13 +61,20 @@ SCRIPTS = {
 EXTERNAL = sorted(Path(folder).glob("*.sql")) if (folder := os.environ.get("TIPHYS_IMPORT_INPUTS")) else []
 
 
-@pytest.mark.quick_cases("expressions", "definers and calls")
+@pytest.mark.quick_cases("expressions", "the quickstart's file")
 @pytest.mark.both_versions
 @pytest.mark.parametrize("name", [*PLAIN, *SCRIPTS])
 @pytest.mark.slow
 def test_input_gives_the_result_of_mysql(compare, name):
     result = compare((PLAIN | SCRIPTS)[name])
-    assert (bool(result.found.script), result.notes) == (name in SCRIPTS, [])
+    assert bool(result.found.script) == (name in SCRIPTS)
+    assert len(result.notes) == (name == "ignored orphan"), "only its skipped row gives a warning"
+
+
+@pytest.mark.variation
+def test_unnamed_keys_of_replaced_tables_keep_their_indexes(compare):
+    result = compare(f"DROP TABLE IF EXISTS part, item; {FILLED}", before=FILLED, replace=True)
+    assert not result.found.script
 
 
 @pytest.mark.variation
@@ -84,6 +107,8 @@ def test_source_reads_a_subfolder(compare, tmp_path):
     ("text", "message"),
     [
         (f"{ITEM}{NAMED}INSERT INTO part VALUES (1, 9);", "line 3 of the file .*1452"),
+        (f"{ITEM}{PART}INSERT INTO part VALUES (1, 9); INSERT INTO item VALUES (9, '');", "line 3 of the file .*1452"),
+        (PART, "line 1 of the file .*1824"),
         (f"mysqldump: [Warning] Using a password\n{ITEM}", "line 1: .*Delete it"),
         (
             f"/*!40101 SET NAMES utf8 */; {ITEM} INSERT INTO item VALUES (1, 'Zürich');".encode()
@@ -92,7 +117,7 @@ def test_source_reads_a_subfolder(compare, tmp_path):
             "PowerShell",
         ),
     ],
-    ids=["orphan", "message", "powershell"],
+    ids=["orphan", "late parent", "missing parent", "message", "powershell"],
 )
 def test_input_that_mysql_rejects_changes_nothing(compare, text, message):
     assert re.search(message, str(compare(text, fails=True)))
