@@ -24,7 +24,7 @@ FORMATS = (1, LIBRARIES_FORMAT, PACKED_FORMAT)
 
 A reader of format 1 would restore a dump that has libraries without its routines and events.
 """
-KNOWN_FORMATS = "dumps of the formats 1, 2 and 5"
+KNOWN_FORMATS = f"dumps of the formats {', '.join(map(str, FORMATS[:-1]))} and {FORMATS[-1]}"
 PHYSICAL, PHYSICAL_FORMAT = "physical", 3
 """The `method` and `format` values in the manifest of a physical backup.
 

@@ -33,23 +33,24 @@ class PackWriter:
         self.packs: dict[str, File] = {}
         self._put = put
         self._content = bytearray()
-        self._lock = threading.RLock()
+        self._lock = threading.Lock()
 
     def add(self, content: bytes) -> Position:
         with self._lock:
             position = Position(self._name, len(self._content))
             self._content += content
-            if len(self._content) >= PACK_BYTES:
-                self.flush()
+        self.flush(PACK_BYTES)
         return position
 
-    def flush(self) -> None:
+    def flush(self, min_bytes: int = 1) -> None:
+        """Pass on the current pack if it has at least `min_bytes`. Other threads can add files during its upload."""
         with self._lock:
-            if content := bytes(self._content):
-                name = self._name
-                self.packs[name] = File(len(content), hashlib.sha256(content).hexdigest())
-                self._content.clear()
-                self._put(name, content)
+            if len(self._content) < min_bytes:
+                return
+            name, content = self._name, bytes(self._content)
+            self.packs[name] = File(len(content), hashlib.sha256(content).hexdigest())
+            self._content.clear()
+        self._put(name, content)
 
     @property
     def _name(self) -> str:
@@ -71,6 +72,7 @@ class PackReader:
         self._files = {name: (file.position, file.size) for name, file in manifest.files.items() if file.position}
         self._read = read
         self._cached: dict[str, bytes] = {}
+        self._downloads: dict[str, threading.Lock] = {}  # One for each pack that stays in memory.
         self._room = CACHE_BYTES
         self._lock = threading.Lock()
 
@@ -87,9 +89,12 @@ class PackReader:
         """Return a file as it is stored, without checking it."""
         (pack, offset), size = self._files[name]
         with self._lock:
-            if pack not in self._cached and self._packs[pack].size <= self._room:
-                self._cached[pack] = self._read(pack, 0, self._packs[pack].size)
+            if pack not in self._downloads and self._packs[pack].size <= self._room:
+                self._downloads[pack] = threading.Lock()
                 self._room -= self._packs[pack].size
-        if pack in self._cached:
-            return self._cached[pack][offset : offset + size]
-        return self._read(pack, offset, size)
+        if pack not in self._downloads:
+            return self._read(pack, offset, size)
+        with self._downloads[pack]:
+            if pack not in self._cached:
+                self._cached[pack] = self._read(pack, 0, self._packs[pack].size)
+        return self._cached[pack][offset : offset + size]
