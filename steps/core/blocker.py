@@ -1,6 +1,6 @@
 """A reason to refuse a run, with its cure. The frame of a change turns those that are accepted into warnings."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Self
 
@@ -15,11 +15,13 @@ class Blocker:
     Attributes:
         advice: What to do instead, best first.
         name: The value of the parameter `accept` that overrides it, or empty if none does.
+        details: The parts of `text` as fields for the log, if the runbook logs its reasons.
     """
 
     text: str
     advice: tuple[Advice, ...] = field(default=(), compare=False)
     name: str = ""
+    details: Mapping[str, str] = field(default_factory=dict, compare=False)
 
     @classmethod
     def of(cls, seen: str, cure: str, *advice: Advice, name: str = "") -> Self:

@@ -1,15 +1,13 @@
 """Options shared by the steps of several runbooks."""
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
-from typing import Protocol
 
 import click
 
 from steps.core.advice import Advice, Risk, manual
 from steps.core.declare import TargetOptions, option, option_field
 from steps.core.errors import BadParameters
-from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text, as_text
 from steps.core.registry import steps_of
 from steps.core.submission import submit, without_defaults
@@ -59,17 +57,6 @@ def accepted_findings(accept: str | None, acceptable: Collection[str]) -> list[s
     return names
 
 
-class Obstacle(Protocol):
-    """A finding that stops a change unless its name is in the `accept` parameter."""
-
-    @property
-    def name(self) -> str: ...
-    @property
-    def seen(self) -> str: ...
-    @property
-    def means(self) -> str: ...
-
-
 def findings_option[Function: Callable[..., object]](
     kind: Text, acceptable: Collection[str]
 ) -> Callable[[Function], Function]:
@@ -94,11 +81,6 @@ def member_timeout_option[Function: Callable[..., object]](
         help=f"Timeout in seconds for one member to {action}. With 0, the wait ends if there is no progress for the "
         "pod's grace period plus 600 s.",
     )
-
-
-def log_obstacles(obstacles: Iterable[Obstacle], accepted: Collection[str]) -> None:
-    for item in obstacles:
-        log("obstacle-found", name=item.name, seen=item.seen, means=item.means, accepted=item.name in accepted)
 
 
 def resubmit(runbook: str, options: object, reason: str, risk: Risk = Risk.NONE, **changes: object) -> Advice:

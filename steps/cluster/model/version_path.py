@@ -118,7 +118,7 @@ def lowest(versions: Sequence[Version]) -> Version:
 
 @dataclass(frozen=True)
 class UpgradeFinding:
-    """An obstacle to an upgrade, or a note about it.
+    """The result of a compatibility check before an upgrade. It is only a note unless `stops` is set.
 
     Attributes:
         name: Short identifier of the kind of finding, as used in the `accept` parameter.

@@ -14,14 +14,7 @@ from steps.clients.kube.pods import name_of, why_not_ready
 from steps.cluster.locks import cluster_lock, multi_primary
 from steps.cluster.locks.hold import expiry_time
 from steps.cluster.model import options as shared
-from steps.cluster.operations.group_mode.plan import (
-    ACCEPTABLE,
-    GroupInventory,
-    Mode,
-    ModeObstacle,
-    findings,
-    numbering,
-)
+from steps.cluster.operations.group_mode.plan import ACCEPTABLE, GroupInventory, Mode, findings, numbering
 from steps.cluster.operations.group_mode.survey import inspect_group
 from steps.cluster.operations.group_mode.switch import divergence_refusals, roles, to_multi, to_single
 from steps.cluster.operations.restarts.soundness import DIVERGENCE
@@ -30,8 +23,10 @@ from steps.cluster.operations.switching.candidates import unready_members, unrea
 from steps.cluster.operations.switching.rules import SwitchRules
 from steps.cluster.state.topology import Topology, read_topology
 from steps.cluster.state.waiting import ClusterSnapshot, read_cluster, read_settled_cluster
+from steps.core.blocker import Blocker
 from steps.core.declare import option_field, parameter, step
 from steps.core.errors import BadParameters, StepError
+from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME, Text
 from steps.core.parameters.spelling import duration_seconds
 from steps.core.text import numbered, wrapped
@@ -100,7 +95,7 @@ class _Found:
     lifetime_seconds: int
     topology: Topology
     group: GroupInventory
-    obstacles: Sequence[ModeObstacle]
+    obstacles: Sequence[Blocker]
 
 
 class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
@@ -153,7 +148,8 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
         found = _Found(
             target=target, lifetime_seconds=lifetime_seconds, topology=topology, group=group, obstacles=obstacles
         )
-        shared.log_obstacles(obstacles, accepted)
+        for each in obstacles:
+            log("obstacle-found", **each.details, accepted=each.name in accepted)
         refusals = []
         if target is Mode.MULTI:
             refusals += self.snapshot.cluster_set.multi_primary_refusals(self.cluster)
@@ -162,18 +158,17 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
             text = f"{self.cluster} is already in {target.value} mode: {roles(topology)}"
             return Plan(found=found, refusals=refusals, text=text)
 
-        blockers = [finding.blocker for finding in obstacles]
-        needed = [finding.name for finding in obstacles if finding.acceptable]
+        needed = [each.name for each in obstacles if each.name]
         if not (primary and DIVERGENCE in accepted):
             refusals += divergence_refusals(
                 topology, self.credentials, target, primary or "", needed, accepted=accepted
             )
-        if topology.primary and not refusals and not self.is_blocked(blockers):
+        if topology.primary and not refusals and not self.is_blocked(obstacles):
             refusals += unready_refusals(unready_members(topology.secondaries, topology.primary, self.credentials))
         losses = [f"accept {name}" for name in needed if name not in TRANSIENT_FINDINGS]
         scope = [f"switch to {target.value} mode", *losses]
         text = self._describe_switch(found)
-        return Plan(found=found, refusals=[*refusals, *blockers], scope=scope, text=text, switches=True)
+        return Plan(found=found, refusals=[*refusals, *obstacles], scope=scope, text=text, switches=True)
 
     def apply(self, found: _Found) -> None:
         options, seconds = self.options, self.options.timeout_seconds
@@ -212,7 +207,7 @@ class SetTopology(Change[SetTopologyOptions, SetTopologyOutputs, _Found]):
             ending = f"automatically at {expires}" if expires else "only with mode=single-primary"
             for note in [f"the cluster switches back {ending}", *_warnings(self.options.lifetime)]:
                 lines += wrapped(note)
-        lines += [f"accepted: {finding.blocker.text}" for finding in found.obstacles]
+        lines += [f"accepted: {each}" for each in found.obstacles]
         before = found.group.mode.value if found.group.mode else "mixed"
         change = "unchanged" if found.group.mode is found.target else f"was {before}"
         heading = f"{self.cluster}: {found.target.value} ({change})"

@@ -166,7 +166,8 @@ def check_upgrade(options: CheckUpgradeOptions) -> CheckUpgradeOutputs:
     if plan.primary in plan.order and not plan.refusals:
         review = review_switch(snapshot.topology, root_credentials(kube, resource), review.rules)
         plan = replace(plan, refusals=tuple(review.refusals), warnings=(*plan.warnings, *review.warnings))
-    shared.log_obstacles(plan.findings, request.accepted)
+    for each in plan.findings:
+        log("obstacle-found", name=each.name, seen=each.seen, means=each.means, accepted=each.name in request.accepted)
     summary = plan.describe(dry_run=options.dry_run)
     if plan.is_done:
         offer_only()

@@ -1,6 +1,6 @@
 """Pure functions that find obstacles to a change of group mode and explain their consequences."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
@@ -19,30 +19,6 @@ class Mode(StrEnum):
 
     MULTI = "multi-primary"
     SINGLE = "single-primary"
-
-
-@dataclass(frozen=True)
-class ModeObstacle:
-    """An obstacle to the mode switch.
-
-    Attributes:
-        name: Short identifier, as used in the `accept` parameter.
-        seen: Description of the problem.
-        means: The consequence in the requested mode.
-        run: The recommended action.
-        acceptable: Whether the user may accept the finding, because no data is at risk.
-    """
-
-    name: str
-    seen: str
-    means: str
-    run: str
-    acceptable: bool = False
-
-    @property
-    def blocker(self) -> Blocker:
-        text = f"{self.name}: {self.seen}. {self.means}. To fix: {self.run}"
-        return Blocker(text, name=self.name if self.acceptable else "")
 
 
 ACCEPTABLE = ("tables-without-key", "cascading-foreign-keys", "serializable-sessions", "open-transactions")
@@ -101,67 +77,61 @@ class GroupInventory:
         return None if len(single_primary) != 1 else Mode.SINGLE if single_primary == {True} else Mode.MULTI
 
 
-def findings(inventory: GroupInventory, mode: Mode) -> list[ModeObstacle]:
+def findings(inventory: GroupInventory, mode: Mode) -> list[Blocker]:
     """Return the obstacles to switching to a mode now."""
     general = [*_group_findings(inventory, mode), *_activity_findings(inventory, mode)]
     return general if mode is Mode.SINGLE else [*general, *_table_findings(inventory), *_session_findings(inventory)]
 
 
-def _group_findings(inventory: GroupInventory, mode: Mode) -> list[ModeObstacle]:
-    topology, findings = inventory.topology, []
+def _obstacle(name: str, seen: str, means: str, cure: str) -> Blocker:
+    """Return the reason to refuse. `means` is the consequence in the requested mode."""
+    details = {"name": name, "seen": seen, "means": means}
+    return Blocker(f"{name}: {seen}. {means}. To fix: {cure}", name=name if name in ACCEPTABLE else "", details=details)
+
+
+def _group_findings(inventory: GroupInventory, mode: Mode) -> Iterator[Blocker]:
+    topology = inventory.topology
     majority = topology.expected // 2 + 1
     is_whole = topology.online == len(topology.members) == topology.expected
     is_enough = topology.online >= majority and topology.online == len(topology.members)
     if not (is_whole if mode is Mode.MULTI else is_enough):
         silent = "; ".join(f"{pod}: {why}" for pod, why in topology.unreachable.items())
         needed = topology.expected if mode is Mode.MULTI else majority
-        findings.append(
-            ModeObstacle(
-                "members",
-                f"{topology.summary()}{'; ' + silent if silent else ''}, expected {needed} of {topology.expected} "
-                "ONLINE, with no member joining or UNREACHABLE",
-                "An absent member keeps the old mode and could not rejoin",
-                "run check-cluster and repair the member",
-            )
+        yield _obstacle(
+            "members",
+            f"{topology.summary()}{'; ' + silent if silent else ''}, expected {needed} of {topology.expected} "
+            "ONLINE, with no member joining or UNREACHABLE",
+            "An absent member keeps the old mode and could not rejoin",
+            "run check-cluster and repair the member",
         )
     if inventory.waiting and mode is Mode.MULTI:
-        findings.append(
-            ModeObstacle(
-                "pods",
-                ", ".join(inventory.waiting),
-                "In multi-primary mode, Oracle's operator cannot rejoin a server to the group",
-                "wait until every server pod is Ready, or find the cause with kubectl describe pod",
-            )
+        yield _obstacle(
+            "pods",
+            ", ".join(inventory.waiting),
+            "In multi-primary mode, Oracle's operator cannot rejoin a server to the group",
+            "wait until every server pod is Ready, or find the cause with kubectl describe pod",
         )
     if inventory.silent:
         reasons = "; ".join(f"{pod}: {why}" for pod, why in inventory.silent.items())
-        findings.append(
-            ModeObstacle("silent", reasons, "The member's settings are unknown", "run check-cluster, then try again")
-        )
+        yield _obstacle("silent", reasons, "The member's settings are unknown", "run check-cluster, then try again")
     versions = sorted({member.version for member in topology.members})
     if len(versions) > 1 and mode is Mode.MULTI:
-        findings.append(
-            ModeObstacle(
-                "versions",
-                f"members run {', '.join(versions)}",
-                "In multi-primary mode, members with a newer version are read-only",
-                "finish the upgrade first",
-            )
+        yield _obstacle(
+            "versions",
+            f"members run {', '.join(versions)}",
+            "In multi-primary mode, members with a newer version are read-only",
+            "finish the upgrade first",
         )
-    return findings
 
 
-def _activity_findings(inventory: GroupInventory, mode: Mode) -> list[ModeObstacle]:
-    findings = []
+def _activity_findings(inventory: GroupInventory, mode: Mode) -> Iterator[Blocker]:
     for pod, server in sorted(inventory.servers.items()):
         if server.stages:
-            findings.append(
-                ModeObstacle(
-                    "running-action",
-                    f"{pod}: {', '.join(server.stages)}",
-                    "Another group action is in progress, and only one can run at a time",
-                    "wait for it to finish",
-                )
+            yield _obstacle(
+                "running-action",
+                f"{pod}: {', '.join(server.stages)}",
+                "Another group action is in progress, and only one can run at a time",
+                "wait for it to finish",
             )
         old = [age for age in server.open_seconds if age >= OPEN_SECONDS]
         if old:
@@ -172,78 +142,56 @@ def _activity_findings(inventory: GroupInventory, mode: Mode) -> list[ModeObstac
                     "On a member that becomes a secondary, COMMIT fails (error 1290) and the transaction is rolled back"
                 )
             )
-            findings.append(
-                ModeObstacle(
-                    "open-transactions",
-                    f"{pod}: {len(old)} open for {OPEN_SECONDS} s or more, the oldest for {max(old)} s",
-                    means,
-                    "wait for the transactions to finish",
-                    True,
-                )
+            yield _obstacle(
+                "open-transactions",
+                f"{pod}: {len(old)} open for {OPEN_SECONDS} s or more, the oldest for {max(old)} s",
+                means,
+                "wait for the transactions to finish",
             )
-    return findings
 
 
-def _table_findings(inventory: GroupInventory) -> list[ModeObstacle]:
-    findings = []
+def _table_findings(inventory: GroupInventory) -> Iterator[Blocker]:
     if inventory.engines:
-        findings.append(
-            ModeObstacle(
-                "engines",
-                f"{join_names(inventory.engines, 5)}",
-                "Only InnoDB transactions can be certified, so the group rejects writes to these tables (error 3098)",
-                "ALTER TABLE ... ENGINE=InnoDB",
-            )
+        yield _obstacle(
+            "engines",
+            join_names(inventory.engines, 5),
+            "Only InnoDB transactions can be certified, so the group rejects writes to these tables (error 3098)",
+            "ALTER TABLE ... ENGINE=InnoDB",
         )
     if inventory.keyless:
-        findings.append(
-            ModeObstacle(
-                "tables-without-key",
-                f"{join_names(inventory.keyless, 5)}",
-                "Conflict detection needs a key, so the group rejects writes to these tables in either mode (error "
-                "3098)",
-                "ALTER TABLE ... ADD PRIMARY KEY",
-                True,
-            )
+        yield _obstacle(
+            "tables-without-key",
+            join_names(inventory.keyless, 5),
+            "Conflict detection needs a key, so the group rejects writes to these tables in either mode (error 3098)",
+            "ALTER TABLE ... ADD PRIMARY KEY",
         )
     if inventory.cascades:
-        findings.append(
-            ModeObstacle(
-                "cascading-foreign-keys",
-                f"{join_names(inventory.cascades, 5)}",
-                "Cascaded changes are not certified, so in multi-primary mode the group rejects all writes to the "
-                "child tables and cascading writes to the parent tables (error 3098)",
-                "change the keys to RESTRICT and let the application delete the child rows",
-                True,
-            )
+        yield _obstacle(
+            "cascading-foreign-keys",
+            join_names(inventory.cascades, 5),
+            "Cascaded changes are not certified, so in multi-primary mode the group rejects all writes to the "
+            "child tables and cascading writes to the parent tables (error 3098)",
+            "change the keys to RESTRICT and let the application delete the child rows",
         )
-    return findings
 
 
-def _session_findings(inventory: GroupInventory) -> list[ModeObstacle]:
-    findings = []
+def _session_findings(inventory: GroupInventory) -> Iterator[Blocker]:
     serializable = sorted(pod for pod, server in inventory.servers.items() if server.isolation == "SERIALIZABLE")
     if serializable:
-        findings.append(
-            ModeObstacle(
-                "isolation",
-                f"transaction_isolation is SERIALIZABLE on {', '.join(serializable)}",
-                "In multi-primary mode, the group rejects all writes at this isolation level (error 3098)",
-                "SET PERSIST transaction_isolation = 'READ-COMMITTED'",
-            )
+        yield _obstacle(
+            "isolation",
+            f"transaction_isolation is SERIALIZABLE on {', '.join(serializable)}",
+            "In multi-primary mode, the group rejects all writes at this isolation level (error 3098)",
+            "SET PERSIST transaction_isolation = 'READ-COMMITTED'",
         )
     sessions = {pod: server.serializable for pod, server in sorted(inventory.servers.items()) if server.serializable}
     if sessions and not serializable:
-        findings.append(
-            ModeObstacle(
-                "serializable-sessions",
-                ", ".join(f"{number} on {pod}" for pod, number in sessions.items()),
-                "These sessions use SERIALIZABLE, so their writes fail in multi-primary mode (error 3098)",
-                "change the application to use READ COMMITTED",
-                True,
-            )
+        yield _obstacle(
+            "serializable-sessions",
+            ", ".join(f"{number} on {pod}" for pod, number in sessions.items()),
+            "These sessions use SERIALIZABLE, so their writes fail in multi-primary mode (error 3098)",
+            "change the application to use READ COMMITTED",
         )
-    return findings
 
 
 def numbering(servers: Mapping[str, Server]) -> dict[str, tuple[int, int]]:
