@@ -49,7 +49,7 @@ class Advice:
         runbook: The runbook to submit, or empty if a person must act.
         parameters: The parameters of that run, without placeholders. Those that have their default may be omitted.
         manual: What a person must do, or empty if a runbook does it.
-        waits: Whether a person would only have to wait. If it is None, `manual` says so, as it did in 0.4.0.
+        waits: Whether a person would only have to wait. None means no, and is left out of the output.
         cluster: The cluster that a person must attend to, if known. A run has it in `parameters`.
         generic: Whether the step had no advice of its own, so that `reason` only repeats its error.
     """
@@ -82,7 +82,7 @@ class Advice:
     @property
     def is_wait(self) -> bool:
         """Whether a person would only have to wait."""
-        return self.manual.startswith("Wait ") if self.waits is None else self.waits
+        return bool(self.waits)
 
     def concerns(self, cluster: str) -> bool:
         """Return whether the advice is about a cluster."""
@@ -167,6 +167,8 @@ def _from_json(entry: dict[str, Any]) -> Advice:
     values = {**entry, "risk": Risk(entry["risk"])}
     if "cluster" in values:  # 0.5.0 added both keys, but omitted `waits` if it was false.
         values.setdefault("waits", False)
+    elif str(entry.get("manual")).startswith("Wait "):  # 0.4.0 had only the text.
+        values.setdefault("waits", True)
     values.setdefault("generic", entry.get("manual") == CORRECT_THE_REQUEST)  # 0.6.0 added the key.
     return Advice(**values)
 

@@ -64,7 +64,8 @@ def judge_keys(backups: Sequence[Backup], latest: str, periods: Sequence[KeyPeri
     if older := [name for name, needed in needs.items() if needed - keys]:
         missing = {key for name in older for key in needs[name] - keys}
         seen = f"a recovery from {first(older, 3)} needs {_describe(missing)}"
-        wait = manual("Wait until these backups are pruned.", f"Some times after {older[-1]} cannot be recovered.")
+        reason = f"Some times after {older[-1]} cannot be recovered."
+        wait = Advice(reason=reason, manual="Wait until these backups are pruned.", waits=True)
         means = "some earlier times cannot be recovered"
         findings.append(Finding("older-keys", WARNING, seen, means, advice=[*_add_keys(missing), wait]))
     return findings
