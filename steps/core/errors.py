@@ -18,7 +18,7 @@ class StepError(Exception):
         advice: What to do next, best first.
 
     Attributes:
-        opening: Precedes the message. It is what a refusal says about the changes so far.
+        opening: Precedes the message. It names the object concerned, or says what a refused run has changed so far.
         sequels: Sentences that follow the message, such as the result of a rollback.
     """
 

@@ -111,7 +111,8 @@ def _apply(kube: ObjectClient, changes: list[Change], force: bool, report: Repor
                     f"{change.name} was changed by another user or tool during the install: {reason}"
                 ) from error
             except StepError as error:
-                raise type(error)(f"{change.name}: {error}") from error
+                error.opening = f"{change.name}: "
+                raise
         return change
 
     with ThreadPoolExecutor(THREADS) as pool:

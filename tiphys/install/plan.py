@@ -215,7 +215,8 @@ def _plan_change(kube: ObjectClient, desired: Object, namespace_exists: bool, fo
         # Do not catch errors from the forced dry run, because they cannot be field conflicts.
         after = kube.apply(desired, force=True, dry_run=True)
     except StepError as error:
-        raise type(error)(f"{display_name(desired)}: {error}") from error
+        error.opening = f"{display_name(desired)}: "
+        raise
     if live is None:
         return Change(CREATE, desired, None, after)
     is_same = _comparable(live) == _comparable(after)
