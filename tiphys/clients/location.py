@@ -26,7 +26,7 @@ def open_location(api: UserClient, location: Location, endpoint: str | None = No
         return
     try:
         settings = settings_in(secret, {**api.secret(secret), **({"endpoint": endpoint} if endpoint else {})})
-        other = open_other(secret, replace(settings, timeout=min(settings.timeout, s3.TIMEOUT_SECONDS)))
+        other = open_other(replace(settings, timeout=min(settings.timeout, s3.TIMEOUT_SECONDS)))
     except NotFound as error:
         raise ToolError(str(missing_secret(api.namespace, secret))) from error
     with closing(other), s3.open_bucket(settings, other.client) as bucket:

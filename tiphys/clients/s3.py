@@ -4,7 +4,6 @@ If the Secret has no keys because the steps use a workload identity, the user's 
 """
 
 import atexit
-import re
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
@@ -15,7 +14,7 @@ from steps.clients.kube.pods import is_ready, name_of
 from steps.clients.kube.port_forward import LOOPBACK, forward
 from steps.clients.s3 import gateway
 from steps.clients.s3.bucket import Bucket
-from steps.clients.s3.retry import translate_errors
+from steps.clients.s3.retry import Origins, translate_errors
 from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings, check_key_names
 from steps.core.errors import BadParameters, StepError
 from tiphys.clients.secret_names import secret_name
@@ -51,18 +50,12 @@ def reports_bucket(cluster: UserClient, endpoint: str | None = None) -> Iterator
     try:
         values = cluster.secret(REPORTS_SECRET)
     except Forbidden, NotFound:
-        name = SECRET
         settings = settings_of(cluster, endpoint)
     else:
-        name = REPORTS_SECRET
-        settings = settings_from(cluster, name, values, endpoint)
-    try:
-        # `open_bucket` lists the prefix, and the key for reports may list only this folder.
-        with open_bucket(replace(settings, prefix=f"{settings.prefix}runs/")) as bucket:
-            yield bucket
-    except StepError as error:
-        # The S3 client's advice names the Secret of the steps.
-        raise ToolError(str(error).replace(f"Secret {SECRET}", f"Secret {name}")) from error
+        settings = settings_from(cluster, REPORTS_SECRET, values, endpoint)
+    # `open_bucket` lists the prefix, and the key for reports may list only this folder.
+    with open_bucket(replace(settings, prefix=f"{settings.prefix}runs/")) as bucket:
+        yield bucket
 
 
 @contextmanager
@@ -134,9 +127,9 @@ def settings_from(cluster: UserClient, name: str, secret: Mapping[str, str], end
             raise GatewayForbidden(str(error)) from error
     try:
         check_key_names(name, secret)
-        settings = Settings.read(environment)
+        settings = Settings.read(environment, Origins(name))
     except BadParameters as error:
-        raise ToolError(re.sub(rf"{SECRET}(?=[ ,.])", name, str(error))) from error
+        raise ToolError(str(error)) from error
     return replace(settings, timeout=min(settings.timeout, TIMEOUT_SECONDS))
 
 

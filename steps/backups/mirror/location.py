@@ -56,7 +56,7 @@ class Location:
 
     def open(self, connections: int = 32) -> Bucket:
         if self.from_bucket:
-            return open_other(self.from_bucket, read_settings(self.home, self.from_bucket), connections=connections)
+            return open_other(read_settings(self.home, self.from_bucket), connections=connections)
         return self.within(Bucket.from_environment(connections=connections))
 
     def within(self, own: Bucket) -> Bucket:

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, Protocol
 
-from steps.clients.s3.retry import ObjectNotFound, http_status
+from steps.clients.s3.retry import ObjectNotFound, error_type, http_status
 from steps.core.errors import StepError
 
 NO_OVERWRITES = (
@@ -58,7 +58,7 @@ def enforces_conditions(bucket: _Bucket, near: str) -> bool:
             bucket.put_with(key, b"", IfNoneMatch="*")
         except StepError as error:
             if http_status(error) == 403:
-                raise type(error)(f"{error.__cause__}. {NO_OVERWRITES}") from error.__cause__
+                raise error_type(error.__cause__)(f"{error.__cause__}. {NO_OVERWRITES}") from error.__cause__
             # The same write has just succeeded without the header, so 400 and 501 mean that the header was rejected.
             if http_status(error) not in (400, 412, 501):
                 raise

@@ -1,14 +1,13 @@
 """Opens a bucket that a Secret other than tiphys-s3 describes, and a folder of a bucket as if it were one."""
 
-import re
 from collections.abc import Mapping
 from typing import Any
 
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.parallel import THREADS
 from steps.clients.s3.refusals import ReadOnlyBucket
-from steps.clients.s3.retry import READ_ONLY_FIELD, SECRET_FIELD
-from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings, check_key_names
+from steps.clients.s3.retry import READ_ONLY_FIELD, Origins
+from steps.clients.s3.settings import SECRET, VARIABLES, Settings, check_key_names
 from steps.core.errors import BadParameters
 
 
@@ -20,26 +19,22 @@ def settings_in(secret: str, values: Mapping[str, str]) -> Settings:
     }
     if not environment["S3_BUCKET"]:
         raise BadParameters(f"The Secret {secret} has no key `bucket`. It needs the keys of {SECRET}; see docs/s3.md.")
-    try:
-        return Settings.read(environment)
-    except BadParameters as error:
-        raise BadParameters(re.sub(f"{SECRET}|{CONFIG_MAP}", secret, str(error))) from error
+    return Settings.read(environment, Origins(secret, options=secret, options_kind="Secret"))
 
 
-def open_other(secret: str, settings: Settings, *, may_write: bool = False, connections: int = 32) -> Bucket:
-    """Return the bucket. Its errors name `secret`. Without `may_write`, no write request leaves this process."""
+def open_other(settings: Settings, *, may_write: bool = False, connections: int = 32) -> Bucket:
+    """Return the bucket. Without `may_write`, no write request leaves this process."""
 
-    def name_secret(parsed: dict[str, Any], **_: object) -> None:
-        parsed[SECRET_FIELD] = secret
-        parsed[READ_ONLY_FIELD] = not may_write
+    def mark_read_only(parsed: dict[str, Any], **_: object) -> None:
+        parsed[READ_ONLY_FIELD] = True
 
     def refuse_write(model: Any, **_: object) -> None:
         if model.http["method"] not in ("GET", "HEAD"):
-            raise ReadOnlyBucket(f"Tiphys only reads the bucket of the Secret {secret}.")
+            raise ReadOnlyBucket(f"Tiphys only reads the bucket of the Secret {settings.origins.secret}.")
 
     client = settings.client(connections + THREADS)
-    client.meta.events.register("after-call.s3", name_secret)
     if not may_write:
+        client.meta.events.register("after-call.s3", mark_read_only)
         client.meta.events.register("before-call.s3", refuse_write)
     return Bucket(client, settings.bucket, write=settings.write, checksum=settings.checksum, prefix=settings.prefix)
 

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from http import HTTPStatus
-from typing import Any
+from typing import Any, NamedTuple
 
 lazy from botocore import exceptions as boto
 
@@ -40,29 +40,29 @@ _REJECTED_KEY = (
 _ROLE_HINT = "If no access key is set, check the role of the pod's ServiceAccount."
 _PERMISSIONS_HINT = (
     "Grant the access key the bucket permissions listed in docs/s3.md (list, read, write, delete). Some servers also "
-    "give this answer if `accessKey` or `secretKey` in the Secret tiphys-s3 is wrong."
+    "give this answer if `accessKey` or `secretKey` in the Secret {secret} is wrong."
 )
 _READ_HINT = (
-    "Check the keys in the Secret tiphys-s3. They need s3:ListBucket and s3:GetObject, and kms:Decrypt if the objects "
+    "Check the keys in the Secret {secret}. They need s3:ListBucket and s3:GetObject, and kms:Decrypt if the objects "
     "are encrypted with KMS. See docs/disaster-recovery.md."
 )
 _TRUST_HINT = "Add this pod's ServiceAccount to the trust policy of its IAM role. See docs/platforms.md."
-_CHECKSUM_HINT = "Set `s3-checksum` to none in the ConfigMap tiphys-settings, to send Content-MD5 instead of CRC-32."
+_CHECKSUM_HINT = "Set `s3-checksum` to none in the {options_kind} {options}, to send Content-MD5 instead of CRC-32."
 _HINTS = {
-    "NoSuchBucket": "Create the bucket, or correct `bucket` in the Secret tiphys-s3.",
-    "InvalidBucketName": "Set `bucket` in the Secret tiphys-s3 to a valid bucket name.",
-    "InvalidAccessKeyId": f"Check `accessKey` in the Secret tiphys-s3. {_ROLE_HINT}",
-    "SignatureDoesNotMatch": "Check `secretKey` and `region` in the Secret tiphys-s3.",
-    "AuthorizationHeaderMalformed": "Check that `region` in the Secret tiphys-s3 is the bucket's region.",
-    "PermanentRedirect": "The bucket is in another region. Correct `region` and `endpoint` in the Secret tiphys-s3.",
+    "NoSuchBucket": "Create the bucket, or correct `bucket` in the Secret {secret}.",
+    "InvalidBucketName": "Set `bucket` in the Secret {secret} to a valid bucket name.",
+    "InvalidAccessKeyId": f"Check `accessKey` in the Secret {{secret}}. {_ROLE_HINT}",
+    "SignatureDoesNotMatch": "Check `secretKey` and `region` in the Secret {secret}.",
+    "AuthorizationHeaderMalformed": "Check that `region` in the Secret {secret} is the bucket's region.",
+    "PermanentRedirect": "The bucket is in another region. Correct `region` and `endpoint` in the Secret {secret}.",
     "RequestTimeTooSkewed": (
         "The clocks of this node and the S3 server differ by 15 minutes or more. Synchronize them with NTP, "
         "then run this again."
     ),
     "ExpiredToken": (
-        "The temporary credentials have expired. Renew them in the Secret tiphys-s3, or use a workload identity."
+        "The temporary credentials have expired. Renew them in the Secret {secret}, or use a workload identity."
     ),
-    "InvalidToken": "Renew or remove `sessionToken` in the Secret tiphys-s3.",
+    "InvalidToken": "Renew or remove `sessionToken` in the Secret {secret}.",
     "InvalidIdentityToken": "Check that the role's trust policy matches the cluster's issuer and the ServiceAccount.",
     "AccessDenied": _PERMISSIONS_HINT,
     "AllAccessDisabled": _PERMISSIONS_HINT,
@@ -70,16 +70,33 @@ _HINTS = {
     "InvalidObjectState": (
         "The object is archived. Restore it to a storage class with immediate access, then try again."
     ),
-    "InvalidStorageClass": "Correct or remove `s3-storage-class` in the ConfigMap tiphys-settings.",
+    "InvalidStorageClass": "Correct or remove `s3-storage-class` in the {options_kind} {options}.",
     "NotImplemented": "The server does not support this request. See docs/s3.md for settings that avoid it.",
     "PreconditionFailed": (
         "The object was replaced during the operation. Stop other writers to this location, then run this again."
     ),
 }
-SECRET_FIELD = "TiphysSecret"
-"""The field of a response that names the client's Secret, if that is not tiphys-s3."""
+"""The hint for each error code. Its placeholders are the fields of `Origins`."""
 READ_ONLY_FIELD = "TiphysReadOnly"
 """The field of a response that says whether the client only reads."""
+
+
+class Origins(NamedTuple):
+    """The Secret with a client's bucket and keys, and the object with its other options. Errors name them."""
+
+    secret: str = "tiphys-s3"
+    options: str = "tiphys-settings"
+    options_kind: str = "ConfigMap"
+
+    def add_to_errors(self, client: Any) -> None:
+        """Attach the origins to each response and exception of a boto3 client, for `translate_errors`."""
+        client.meta.events.register("after-call.s3", lambda parsed, **_: parsed.update(TiphysOrigins=self))
+        client.meta.events.register("after-call-error.s3", lambda exception, **_: setattr(exception, "origins", self))
+
+    @classmethod
+    def of(cls, error: Exception) -> Origins:
+        response = getattr(error, "response", None) or {}
+        return response.get("TiphysOrigins") or getattr(error, "origins", cls())
 
 
 class InvalidRange(StepError):
@@ -125,8 +142,8 @@ def is_of_read(error: StepError) -> bool:
 
 def error_code(error: StepError) -> str:
     """Return the code of the S3 response that caused an error, or an empty string if there was no response."""
-    response = getattr(error.__cause__, "response", None) or {}
-    return str(response.get("Error", {}).get("Code", ""))
+    code, _ = _code_and_status(error.__cause__)
+    return code
 
 
 @contextmanager
@@ -146,17 +163,17 @@ def translate_errors(action: str, bucket: str) -> Iterator[None]:
     try:
         yield
     except boto.ClientError as error:
-        raise _error_of_response(prefix, error) from error
+        raise error_type(error)(prefix + _describe(error)) from error
     except (boto.NoCredentialsError, boto.PartialCredentialsError) as error:
         raise StepError(
-            f"{prefix}no credentials were found. Set `accessKey` and `secretKey` in the Secret tiphys-s3, or give the "
-            "pod a workload identity (see docs/s3.md)."
+            f"{prefix}no credentials were found. Set `accessKey` and `secretKey` in the Secret "
+            f"{Origins.of(error).secret}, or give the pod a workload identity (see docs/s3.md)."
         ) from error
     except boto.SSLError as error:
         if "CERTIFICATE_VERIFY_FAILED" in str(error):
             raise StepError(
                 f"{prefix}{error}. The server's certificate is not signed by a trusted CA. Add the CA certificate to "
-                "`caBundle` in the Secret tiphys-s3."
+                f"`caBundle` in the Secret {Origins.of(error).secret}."
             ) from error
         raise Temporary(f"{prefix}{error}") from error
     except (boto.ParamValidationError, boto.UnauthorizedSSOTokenError) as error:
@@ -165,32 +182,46 @@ def translate_errors(action: str, bucket: str) -> Iterator[None]:
         raise Temporary(f"{prefix}{error}") from error
 
 
-def _error_of_response(prefix: str, error: Any) -> StepError:
-    code = str(error.response.get("Error", {}).get("Code", ""))
-    status = int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0) or 0)
-    message = prefix + str(error).removesuffix(": None")  # Ceph sends empty messages.
+def error_type(error: Any) -> type[StepError]:
+    """Return the type of step error for a response that boto3 has raised."""
+    code, status = _code_and_status(error)
     if code in ("NoSuchKey", "404"):
-        return ObjectNotFound(message)
+        return ObjectNotFound
     if status == HTTPStatus.INSUFFICIENT_STORAGE or code in _OVER_QUOTA:
-        return StorageFull(message)
+        return StorageFull
     if code in _RETRYABLE or status in _RETRYABLE_STATUS or (code.isdigit() and int(code) in _RETRYABLE_STATUS):
-        return Temporary(message)
-    message = message.rstrip(".")
-    if code in _DENIED and error.operation_name.startswith("AssumeRole"):
-        return StepError(f"{message}. {_TRUST_HINT}")
-    hint = _hint(error, code, status)
-    if secret := error.response.get(SECRET_FIELD):
-        hint = re.sub("Secret tiphys-s3|ConfigMap tiphys-settings", f"Secret {secret}", hint)
+        return Temporary
     if code == "InvalidRange":
-        return InvalidRange(f"{message}. {hint}")
+        return InvalidRange
     if code == "InvalidObjectState":
-        return ObjectArchived(f"{message}. {hint}")
-    if code in _DENIED or code.startswith("KMS."):
-        return ObjectUnreadable(f"{message}. {hint}")
-    return StepError(f"{message}. {hint}")
+        return ObjectArchived
+    is_unreadable = code in _DENIED or code.startswith("KMS.")
+    return ObjectUnreadable if is_unreadable and not _is_role_denied(error) else StepError
 
 
-def _hint(error: Any, code: str, status: int) -> str:
+def _code_and_status(error: BaseException | None) -> tuple[str, int]:
+    response = getattr(error, "response", None) or {}
+    status = response.get("ResponseMetadata", {}).get("HTTPStatusCode") or 0
+    return str(response.get("Error", {}).get("Code", "")), int(status)
+
+
+def _is_role_denied(error: Any) -> bool:
+    code, _ = _code_and_status(error)
+    return code in _DENIED and error.operation_name.startswith("AssumeRole")
+
+
+def _describe(error: Any) -> str:
+    message = str(error).removesuffix(": None")  # Ceph sends empty messages.
+    if issubclass(error_type(error), ObjectNotFound | Temporary):
+        return message
+    hint = _hint(error).format_map(Origins.of(error)._asdict())
+    return f"{message.rstrip('.')}. {hint}"
+
+
+def _hint(error: Any) -> str:
+    code, status = _code_and_status(error)
+    if _is_role_denied(error):
+        return _TRUST_HINT
     if code in _DENIED and error.response.get(READ_ONLY_FIELD):
         return _READ_HINT
     # Servers use general codes for a header that they reject or demand, and name it only in the message.
@@ -235,5 +266,5 @@ def backoff(action: str, seconds: float, attempt: int, error: Exception) -> None
 
 def http_status(error: StepError) -> int:
     """Return the HTTP status of the S3 response that caused an error, or 0 if there was no response."""
-    response = getattr(error.__cause__, "response", None) or {}
-    return int(response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0))
+    _, status = _code_and_status(error.__cause__)
+    return status

@@ -30,12 +30,14 @@ lazy from botocore.utils import parse_timestamp
 from steps.clients.proxy import bypasses_proxy
 from steps.clients.s3.listings import check_listings
 from steps.clients.s3.prefix import parse_prefix
+from steps.clients.s3.retry import Origins
 from steps.clients.s3.time_limits import time_limits
 from steps.clients.s3.upload import send_small_body_at_once
 from steps.core.errors import BadParameters
 lazy from steps.clients.s3.fenced_connections import fence_connections
 
-SECRET, CONFIG_MAP = "tiphys-s3", "tiphys-settings"
+_DEFAULT_ORIGINS = Origins()
+SECRET, CONFIG_MAP = _DEFAULT_ORIGINS.secret, _DEFAULT_ORIGINS.options
 
 
 class Variable(NamedTuple):
@@ -76,7 +78,7 @@ VARIABLES = (
 
 TIMEOUT_SECONDS = 45.0
 ENCRYPTIONS = ("AES256", "aws:kms", "aws:kms:dsse")
-_ORIGINS = {variable.name: f"{variable.origin}, key {variable.key}" for variable in VARIABLES}
+_VARIABLES_BY_NAME = {variable.name: variable for variable in VARIABLES}
 _CREATING = threading.Lock()
 """Lock that serializes client creation, so that concurrent threads do not each load the API models."""
 _OTHER_NAMES = {
@@ -120,22 +122,23 @@ class Settings:
     checksum: bool = True
     timeout: float = TIMEOUT_SECONDS
     prefix: str = ""
+    origins: Origins = _DEFAULT_ORIGINS
 
     @classmethod
-    def read(cls, environment: Mapping[str, str]) -> Settings:
+    def read(cls, environment: Mapping[str, str], origins: Origins = _DEFAULT_ORIGINS) -> Settings:
         """Read the settings from environment variables. An empty variable counts as unset.
 
         Raises:
             BadParameters: A setting is invalid. The message names the setting and its source.
         """
-        given = {name: text for name in _ORIGINS if (text := environment.get(name, "").strip())}
+        given = _Given(environment, origins)
         if "S3_BUCKET" not in given:
             raise BadParameters(
-                "S3_BUCKET is not set. Set `bucket` in the Secret tiphys-s3, from which the template reads it. See "
-                "docs/s3.md."
+                f"S3_BUCKET is not set. Set `bucket` in the Secret {origins.secret}, from which the template reads it. "
+                "See docs/s3.md."
             )
         if not re.fullmatch(r"[a-z0-9][a-z0-9._-]{1,61}[a-z0-9]", given["S3_BUCKET"], re.IGNORECASE):
-            raise _invalid_setting("S3_BUCKET", given, "a bucket name of 3 to 63 letters, digits, dots and hyphens")
+            raise given.invalid("S3_BUCKET", "a bucket name of 3 to 63 letters, digits, dots and hyphens")
         key, secret, token = _credentials(given)
         return cls(
             bucket=given["S3_BUCKET"],
@@ -151,6 +154,7 @@ class Settings:
             checksum=bool(_choice("S3_CHECKSUM", given, {"crc32": True, "none": False}, default=True)),
             timeout=_timeout(given),
             prefix=_prefix(given),
+            origins=origins,
         )
 
     def client(self, connections: int) -> Any:
@@ -204,14 +208,16 @@ class Settings:
         except ProfileNotFound as error:
             raise BadParameters(
                 f"S3_PROFILE is {self.profile!r}, but the AWS files in this container do not define that profile "
-                f"({error}). In the Secret tiphys-s3, set `credentials` to the content of a credentials file, or "
-                "remove `profile`."
+                f"({error}). In the Secret {self.origins.secret}, set `credentials` to the content of a credentials "
+                "file, or remove `profile`."
             ) from error
         except NoRegionError as error:
             raise BadParameters(
-                "No S3 region is configured. Set `region` in the Secret tiphys-s3 (us-east-1 works for most servers "
-                "other than AWS)."
+                f"No S3 region is configured. Set `region` in the Secret {self.origins.secret} (us-east-1 works for "
+                "most servers other than AWS)."
             ) from error
+        if self.origins != _DEFAULT_ORIGINS:
+            self.origins.add_to_errors(client)
         fence_connections(client)
         check_listings(client)
         client.meta.events.register("before-call.s3.PutObject", send_small_body_at_once)
@@ -244,23 +250,33 @@ def _model_loader() -> Any:
     return create_loader(os.environ.get("AWS_DATA_PATH"))
 
 
-def _invalid_setting(name: str, given: Mapping[str, str], expected: str) -> BadParameters:
-    # Mask credentials that were put in a URL by mistake.
-    value = re.sub(r"//.*@", "//***@", given[name])
-    return BadParameters(f"{name} is {value!r:.80} ({_ORIGINS[name]}); expected {expected}. See docs/s3.md.")
+class _Given(dict[str, str]):
+    """The variables that are set."""
+
+    def __init__(self, environment: Mapping[str, str], origins: Origins) -> None:
+        super().__init__({name: text for name in _VARIABLES_BY_NAME if (text := environment.get(name, "").strip())})
+        self.origins = origins
+
+    def source(self, name: str) -> str:
+        variable = _VARIABLES_BY_NAME[name]
+        origin = self.origins.secret if variable.origin == SECRET else self.origins.options
+        return f"{origin}, key {variable.key}"
+
+    def invalid(self, name: str, expected: str) -> BadParameters:
+        # Mask credentials that were put in a URL by mistake.
+        value = re.sub(r"//.*@", "//***@", self[name])
+        return BadParameters(f"{name} is {value!r:.80} ({self.source(name)}); expected {expected}. See docs/s3.md.")
 
 
-def _choice(
-    name: str, given: Mapping[str, str], choices: Mapping[str, bool | None], default: Any = None
-) -> bool | None:
+def _choice(name: str, given: _Given, choices: Mapping[str, bool | None], default: Any = None) -> bool | None:
     if name not in given:
         return bool(default) if default is not None else None
     if given[name].lower() not in choices:
-        raise _invalid_setting(name, given, " or ".join(choices))
+        raise given.invalid(name, " or ".join(choices))
     return choices[given[name].lower()]
 
 
-def _endpoint(given: Mapping[str, str]) -> str | None:
+def _endpoint(given: _Given) -> str | None:
     if "S3_ENDPOINT" not in given:
         return None
     try:
@@ -270,23 +286,23 @@ def _endpoint(given: Mapping[str, str]) -> str | None:
     except ValueError:
         valid = False
     if not valid:
-        raise _invalid_setting("S3_ENDPOINT", given, "a URL such as https://s3.example.com:9000, without the bucket")
+        raise given.invalid("S3_ENDPOINT", "a URL such as https://s3.example.com:9000, without the bucket")
     return given["S3_ENDPOINT"].rstrip("/")
 
 
-def _credentials(given: Mapping[str, str]) -> tuple[str | None, str | None, str | None]:
+def _credentials(given: _Given) -> tuple[str | None, str | None, str | None]:
     """Return the access key ID, secret key and session token, from their variables or from a credentials file."""
     key, secret = given.get("AWS_ACCESS_KEY_ID"), given.get("AWS_SECRET_ACCESS_KEY")
     if bool(key) != bool(secret):
         present, absent = ("accessKey", "secretKey") if key else ("secretKey", "accessKey")
         raise BadParameters(
-            f"The Secret tiphys-s3 has `{present}` but no `{absent}`. Set both, or remove both to use a profile or a "
-            "workload identity. See docs/s3.md."
+            f"The Secret {given.origins.secret} has `{present}` but no `{absent}`. Set both, or remove both to use a "
+            "profile or a workload identity. See docs/s3.md."
         )
     if key:
         if "S3_PROFILE" in given or "S3_CREDENTIALS" in given:
             raise BadParameters(
-                "The Secret tiphys-s3 has `accessKey` as well as `profile` or `credentials`. Keep one "
+                f"The Secret {given.origins.secret} has `accessKey` as well as `profile` or `credentials`. Keep one "
                 "authentication method and remove the other."
             )
         return key, secret, given.get("AWS_SESSION_TOKEN")
@@ -299,67 +315,67 @@ def _credentials(given: Mapping[str, str]) -> tuple[str | None, str | None, str 
     except configparser.Error as error:
         # Omit the parser's message, because it quotes the invalid line, which may contain the secret key.
         raise BadParameters(
-            f"S3_CREDENTIALS ({_ORIGINS['S3_CREDENTIALS']}) is not a valid AWS credentials file "
+            f"S3_CREDENTIALS ({given.source('S3_CREDENTIALS')}) is not a valid AWS credentials file "
             f"({type(error).__name__}); expected a [profile] header and lines such as aws_access_key_id = ..."
         ) from None
     if not parser.has_section(profile):
         raise BadParameters(
-            f"`credentials` in the Secret tiphys-s3 has no profile {profile!r}. Set `profile` to one of the "
-            f"available profiles: {', '.join(parser.sections()) or 'none'}."
+            f"`credentials` in the Secret {given.origins.secret} has no profile {profile!r}. Set `profile` to one of "
+            f"the available profiles: {', '.join(parser.sections()) or 'none'}."
         )
     values = parser[profile]
     if not values.get("aws_access_key_id") or not values.get("aws_secret_access_key"):
         raise BadParameters(
-            f"Profile {profile!r} in `credentials` of the Secret tiphys-s3 needs aws_access_key_id and "
+            f"Profile {profile!r} in `credentials` of the Secret {given.origins.secret} needs aws_access_key_id and "
             f"aws_secret_access_key, but has {', '.join(values) or 'no keys'}."
         )
     return values["aws_access_key_id"], values["aws_secret_access_key"], values.get("aws_session_token")
 
 
-def _write_arguments(given: Mapping[str, str]) -> dict[str, str]:
+def _write_arguments(given: _Given) -> dict[str, str]:
     write: dict[str, str] = {}
     kind = given.get("S3_SERVER_SIDE_ENCRYPTION", "none")
     if kind != "none":
         if kind not in ENCRYPTIONS:
-            raise _invalid_setting("S3_SERVER_SIDE_ENCRYPTION", given, f"none, {', '.join(ENCRYPTIONS)}")
+            raise given.invalid("S3_SERVER_SIDE_ENCRYPTION", f"none, {', '.join(ENCRYPTIONS)}")
         write["ServerSideEncryption"] = kind
     if key := given.get("S3_KMS_KEY_ID"):
         if not kind.startswith("aws:kms"):
             raise BadParameters(
-                f"s3-kms-key-id is set in {CONFIG_MAP}, but s3-server-side-encryption is {kind!r}. Set "
+                f"s3-kms-key-id is set in {given.origins.options}, but s3-server-side-encryption is {kind!r}. Set "
                 "s3-server-side-encryption to aws:kms, or remove s3-kms-key-id."
             )
         write["SSEKMSKeyId"] = key
     if storage := given.get("S3_STORAGE_CLASS"):
         if storage in _ARCHIVE_CLASSES or not re.fullmatch(r"[A-Z0-9_]+", storage):
-            raise _invalid_setting(
-                "S3_STORAGE_CLASS", given, "a storage class with immediate access, such as STANDARD_IA or GLACIER_IR"
+            raise given.invalid(
+                "S3_STORAGE_CLASS", "a storage class with immediate access, such as STANDARD_IA or GLACIER_IR"
             )
         write["StorageClass"] = storage
     return write
 
 
-def _timeout(given: Mapping[str, str]) -> float:
+def _timeout(given: _Given) -> float:
     try:
         seconds = float(given.get("S3_TIMEOUT_SECONDS", TIMEOUT_SECONDS))
     except ValueError:
         seconds = 0.0
     if not 0.1 <= seconds <= 900:
-        raise _invalid_setting("S3_TIMEOUT_SECONDS", given, "seconds between 0.1 and 900")
+        raise given.invalid("S3_TIMEOUT_SECONDS", "seconds between 0.1 and 900")
     return seconds
 
 
-def _prefix(given: Mapping[str, str]) -> str:
+def _prefix(given: _Given) -> str:
     try:
         return parse_prefix(given.get("S3_PREFIX", ""))
     except ValueError as error:
-        raise _invalid_setting("S3_PREFIX", given, str(error)) from error
+        raise given.invalid("S3_PREFIX", str(error)) from error
 
 
-def _ca_bundle(given: Mapping[str, str]) -> str | None:
+def _ca_bundle(given: _Given) -> str | None:
     text = given.get("S3_CA_BUNDLE")
     if text and "-----BEGIN CERTIFICATE-----" not in text and not Path(text).is_file():
-        raise _invalid_setting("S3_CA_BUNDLE", given, "PEM text with BEGIN CERTIFICATE, or the path of a file")
+        raise given.invalid("S3_CA_BUNDLE", "PEM text with BEGIN CERTIFICATE, or the path of a file")
     return text
 
 

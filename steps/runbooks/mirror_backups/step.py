@@ -150,7 +150,7 @@ class _Run:
     def open(self) -> Mirror:
         options, own = self._options, self._own
         secret = options.to_bucket or options.from_bucket or ""
-        other = open_other(secret, read_settings(options.namespace, secret), may_write=bool(options.to_bucket))
+        other = open_other(read_settings(options.namespace, secret), may_write=bool(options.to_bucket))
         self._opened.enter_context(closing(other))
         namespace = options.from_namespace or options.namespace
         source, copy = (own, other.own) if options.to_bucket else (other, pulled_mirror(own, namespace))

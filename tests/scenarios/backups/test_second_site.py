@@ -128,7 +128,7 @@ def test_second_site_restores_all_that_its_mirror_lists(minio, first, second, se
         shop.archive("off")
         first.kube.delete("innodbclusters", name)
         settings = settings_in("admin", minio.secret_values("admin", "shared"))
-        with closing(open_other("admin", settings, may_write=True)) as lost:
+        with closing(open_other(settings, may_write=True)) as lost:
             destroy = chance.choice([lost.delete, lambda key: lost.put(key, b"encrypted by an intruder")])
             for key in lost.keys(""):
                 destroy(key)
