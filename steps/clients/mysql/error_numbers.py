@@ -4,7 +4,10 @@ from types import TracebackType
 
 lazy import mysql.connector
 
+TOO_MANY_CONNECTIONS = 1040
 LOGIN_DENIED = 1045
+ACCOUNT_REJECTIONS = (1698, 3118, 3955)
+"""The account was refused without a password, is locked, or is blocked after failed logins."""
 UNKNOWN_SESSION = 1094
 
 

@@ -2,15 +2,15 @@
 
 from collections.abc import Callable
 
+from steps.clients.mysql.error_numbers import TOO_MANY_CONNECTIONS
 from steps.core.polling import poll
 
-_TOO_MANY_CONNECTIONS = 1040
 _WAIT_SECONDS = 2.0
 
 
 def is_too_many_connections(error: BaseException) -> bool:
     """Return whether an error of the driver, or the cause of a step's error, is MySQL's error 1040."""
-    return any(getattr(each, "errno", 0) == _TOO_MANY_CONNECTIONS for each in (error, error.__cause__))
+    return any(getattr(each, "errno", 0) == TOO_MANY_CONNECTIONS for each in (error, error.__cause__))
 
 
 def wait_for_reserved[T](connect: Callable[[], T]) -> T:

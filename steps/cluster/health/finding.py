@@ -24,6 +24,7 @@ class Finding:
         waits: Whether `run` only asks a person to wait.
         needs_namespace: Whether `run` ends with a kubectl command that has no namespace yet.
         is_suggestion: Whether `seen` describes a weakness that does not affect the cluster's health.
+        pod: The pod whose volume the finding is about, if any.
     """
 
     check: str
@@ -35,6 +36,7 @@ class Finding:
     waits: bool = False
     needs_namespace: bool = False
     is_suggestion: bool = False
+    pod: str = ""
 
     def __post_init__(self) -> None:
         if self.advice and not self.run:

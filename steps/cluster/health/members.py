@@ -1,6 +1,5 @@
 """Health checks for the replication group: quorum, primary, members, writable servers and operator status."""
 
-import re
 from collections.abc import Sequence
 
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
@@ -8,14 +7,12 @@ from steps.cluster.health.servers import saturation_advice
 from steps.cluster.locks import multi_primary
 from steps.cluster.state.facts.outage import repair_command, show_repair
 from steps.cluster.state.facts.values import Facts, Server
-from steps.cluster.state.topology import Topology, Unverified
+from steps.cluster.state.topology import Saturated, Topology, Unverified
 from steps.core.advice import Risk
 from steps.core.submission import submit
 from steps.core.text import counted, counted_or_no
 
 SINGLE = "group_replication_single_primary_mode"
-TOO_MANY = re.compile(r"\b1040\b")
-"""Matches MySQL error 1040 (Too many connections) in a driver's error message."""
 
 
 def judge_members(facts: Facts) -> list[Finding]:
@@ -126,7 +123,7 @@ def judge_mode(servers: Sequence[Server], topology: Topology) -> list[Finding]:
 
 def judge_saturation(topology: Topology, namespace: str = "") -> list[Finding]:
     """Report servers that have reached `max_connections`. The group itself may be healthy, and needs no repair."""
-    pods = [pod for pod, reason in topology.unreachable.items() if TOO_MANY.search(reason)]
+    pods = [pod for pod, reason in topology.unreachable.items() if isinstance(reason, Saturated)]
     if not pods:
         return []
     others = "; ".join(f"{pod}: {reason}" for pod, reason in topology.unreachable.items() if pod not in pods)
@@ -227,10 +224,8 @@ def judge_pods(facts: Facts) -> list[Finding]:
     """Return a warning for each pod that is not ready. The warning says why."""
     impact, advice = "part of the cluster is not running", "run kubectl describe on that pod"
     findings = []
-    for reason in facts.pods:
-        release = next(
-            (command for pod, command in facts.abandoned_pods.items() if reason.startswith(f"pod {pod} ")), ""
-        )
+    for pod, reason in facts.pods.items():
+        release = facts.abandoned_pods.get(pod)
         # Operator 9.1.0-2.2.2 leaves a pod in Terminating if its `on_pod_delete` sees two primaries during a failover.
         # It does the same while the group is down, but then removing the finalizers does not restore the group.
         stuck_impact = "the operator has stopped handling this pod, and the member will not recover automatically"

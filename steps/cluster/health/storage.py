@@ -97,4 +97,5 @@ def _judge_usage(check: str, volume: Volume, used: float, details: str) -> Findi
         DISK_IMPACT,
         volume.remedy or "run purge-binlogs or resize-storage",
         volume.advice,
+        pod=volume.pod,
     )

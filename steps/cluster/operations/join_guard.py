@@ -13,7 +13,7 @@ from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.state.join_guard import AS_PRIMARY, BACKUP_LOCK_SQL, LAST_CERTIFIED_SQL, STATEMENT
 from steps.cluster.state.login import find_login
-from steps.cluster.state.topology import read_topology
+from steps.cluster.state.topology import AccessDenied, read_topology
 from steps.core.log import log
 
 _PRIMARY_SQL = (
@@ -64,7 +64,7 @@ class _Guard:
         credentials = self._credentials or find_login(self._cluster.kube, self._cluster.read()).credentials
         self._credentials = None  # Read them again unless a server accepts them. The password or CA may have changed.
         topology = read_topology(self._cluster.with_credentials(credentials), timeout=TIMEOUT_SECONDS)
-        if topology.views and not any("Access denied" in why for why in topology.unreachable.values()):
+        if topology.views and not any(isinstance(why, AccessDenied) for why in topology.unreachable.values()):
             self._credentials = credentials
         # In multi-primary mode, any primary will do.
         in_group = {pod for pod, view in topology.views.items() if view.has_quorum}

@@ -16,7 +16,7 @@ lazy import mysql.connector
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import address_of, name_of
 from steps.clients.mysql.connection import SERVER_PORT, Connection, Credentials, close, connect, query, session
-from steps.clients.mysql.error_numbers import LOGIN_DENIED
+from steps.clients.mysql.error_numbers import ACCOUNT_REJECTIONS, LOGIN_DENIED, TOO_MANY_CONNECTIONS
 from steps.clients.mysql.tls import NOT_VERIFIED, REJECTIONS, UnverifiedPeer
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.resource import Cluster
@@ -40,12 +40,27 @@ QUEUES_SQL = (
 )
 
 
-class LoginDenied(str):
+class AccessDenied(str):
+    """The error message of a server that responds, but rejects the account, for example because it is locked."""
+
+
+class LoginDenied(AccessDenied):
     """The error message of a server that responds, but rejects the password (error 1045)."""
+
+
+class Saturated(str):
+    """The error message of a server that has reached `max_connections` (error 1040)."""
 
 
 class Unverified(str):
     """The reason why a step did not log in to a program that responds at a server's address."""
+
+
+_REASON_TYPES: Mapping[int | None, type[str]] = {
+    TOO_MANY_CONNECTIONS: Saturated,
+    LOGIN_DENIED: LoginDenied,
+    **dict.fromkeys(ACCOUNT_REJECTIONS, AccessDenied),
+}
 
 
 @dataclass(frozen=True)
@@ -130,7 +145,7 @@ class Topology:
         primary: The single ONLINE primary that more than half of the group reports, or None.
         quorum: Whether more than half of the members report the same view, and most members in that view are reachable.
         views: Each server's own view, by pod name.
-        unreachable: The error for each pod that did not report a view. It may be a `LoginDenied` or `Unverified`.
+        unreachable: The error for each pod that did not report a view. A type such as `Saturated` gives the cause.
         different_rows: The pods in which compare-members has found rows that differ from the primary's.
     """
 
@@ -381,8 +396,8 @@ def read_views(
             if isinstance(error, mysql.connector.Error) and error.errno in REJECTIONS:
                 rejections[pod] = error
                 return Unverified(error.msg)
-            message = f"{type(error).__name__}: {error}"
-            return LoginDenied(message) if getattr(error, "errno", None) == LOGIN_DENIED else message
+            reason_type = _REASON_TYPES.get(error.errno, str)
+            return reason_type(f"{type(error).__name__}: {error}")
 
     if not addresses:
         return {}, {}

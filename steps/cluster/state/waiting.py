@@ -112,18 +112,16 @@ class ClusterSnapshot:
             unmet.append(f"routers ready: {self.ready_routers} of {routers} ({len(self.routers)} pods)")
         return "; ".join(unmet)
 
-    def blocking_pods(self) -> list[str]:
-        """Describe each pod that is not ready and each server that did not report its view of the group."""
-        pods = [*self.servers, *self.routers]
-        reasons = [
-            f"pod {name_of(pod)} {reason}" for pod in pods if (reason := backoff_reason(pod) or why_not_ready(pod))
-        ]
-        not_ready = {name_of(pod) for pod in pods if not is_ready(pod)}
-        return reasons + [
-            f"server {pod} did not report its view of the group: {reason}"
+    def blocking_pods(self) -> dict[str, str]:
+        """Describe, by name, each pod that is not ready and each server that did not report its view of the group."""
+        pods = {name_of(pod): pod for pod in [*self.servers, *self.routers]}
+        reasons = {name: backoff_reason(pod) or why_not_ready(pod) for name, pod in pods.items()}
+        not_ready = {name: f"pod {name} {reason}" for name, reason in reasons.items() if reason}
+        return not_ready | {
+            pod: f"server {pod} did not report its view of the group: {reason}"
             for pod, reason in self.topology.unreachable.items()
             if pod not in not_ready
-        ]
+        }
 
 
 def read_cluster(cluster: ClusterHandle) -> ClusterSnapshot:
@@ -242,7 +240,7 @@ def wait_until(
                 reported.add(name_of(pod))
         if snapshot and is_being_created(snapshot.cluster) and (reason := crash_loop(snapshot.servers)):
             raise TimedOut(f"{cluster} cannot start: {reason}. Goal: {what}. {advice}")
-    blocking = snapshot.blocking_pods() if snapshot else []
+    blocking = list(snapshot.blocking_pods().values()) if snapshot else []
     stall = f", with no progress for {stall_seconds:.0f} s" if stall_seconds else ""
     readings = f"{attempts.describe()} {_SLOW_JOIN_ADVICE}" if attempts.describe() else ""
     # The first sentence names the cause, because the command line shows only that sentence as the reason for advice.

@@ -74,10 +74,10 @@ class Diagnosis:
 
 
 def _repeats(finding: Finding, cause: Finding) -> bool:
-    """Return whether a cause makes a finding redundant. Each volume has its own finding, which starts with the pod."""
+    """Return whether a cause makes a finding redundant. Each volume has its own finding."""
     if finding.check != cause.check or finding.severity not in (cause.severity, OK):
         return False
-    return finding.check != "disk" or finding.severity == OK or finding.seen.partition(":")[0] in cause.seen.split()
+    return finding.check != "disk" or finding.severity == OK or finding.pod == cause.pod
 
 
 def diagnose_cluster(cluster: ClusterHandle) -> Diagnosis:

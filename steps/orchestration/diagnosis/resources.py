@@ -93,7 +93,7 @@ def read_resources(kube: Kube, cluster: Cluster, credentials: Credentials, surve
             # The volume's size is unknown if this step may not run df. check-cluster may.
             seen = f"a commit on {name} waits for disk space"
             advice = [check_cluster(cluster.name, f"The volume of {name} is full. The check finds what frees it.")]
-            found.exhausted[name] = Finding("disk", CRITICAL, seen, DISK_IMPACT, advice=advice)
+            found.exhausted[name] = Finding("disk", CRITICAL, seen, DISK_IMPACT, advice=advice, pod=name)
     found.warnings += _unfinished_memory_change(cluster, pods)
     return found
 
@@ -125,7 +125,9 @@ def _full_volumes(kube: Kube, cluster: Cluster, credentials: Credentials, volume
     if not full:
         return {}
     return {
-        each.pod: Finding("disk", CRITICAL, f"the volume of {each.pod} is full", DISK_IMPACT, advice=each.advice)
+        each.pod: Finding(
+            "disk", CRITICAL, f"the volume of {each.pod} is full", DISK_IMPACT, advice=each.advice, pod=each.pod
+        )
         for each in with_remedies(kube, with_declared(kube, cluster), credentials, full)
     }
 
@@ -166,7 +168,9 @@ def _explain_absence(
     if any(map(DISK_FULL.search, errors)):
         seen = f"{name} has stopped, because its volume is full"
         advice = [resize_advice(cluster.name, f"{seen}.", volume.claimed_bytes, volume.claimed_bytes)]
-        found.exhausted[name] = Finding("disk", CRITICAL, seen, "it starts again once it has space", advice=advice)
+        found.exhausted[name] = Finding(
+            "disk", CRITICAL, seen, "it starts again once it has space", advice=advice, pod=name
+        )
     elif is_damaged and reason:
         found.damaged.add(name)
 

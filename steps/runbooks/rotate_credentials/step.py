@@ -19,7 +19,7 @@ from steps.cluster.model.spec.innodbcluster import new_password
 from steps.cluster.operations.creation.old_volumes import kept_claims
 from steps.cluster.state.operator.accounts import ARCHIVER, account_for
 from steps.cluster.state.primary import primary_session
-from steps.cluster.state.topology import read_topology
+from steps.cluster.state.topology import AccessDenied, read_topology
 from steps.cluster.state.waiting import ClusterSnapshot, read_settled_cluster, wait_until
 from steps.core.advice import Advice, Risk, offer, take_offered
 from steps.core.declare import option_field, parameter, step
@@ -297,7 +297,7 @@ def _members_missing(snapshot: ClusterSnapshot) -> str:
 
 def _cluster_refusals(snapshot: ClusterSnapshot) -> list[str]:
     name = snapshot.cluster.name
-    is_rejected = any("Access denied" in error for error in snapshot.topology.unreachable.values())
+    is_rejected = any(isinstance(error, AccessDenied) for error in snapshot.topology.unreachable.values())
     if is_rejected and not snapshot.topology.views:
         return [
             "MySQL rejects the passwords in the Secrets of both root and the operator; store the password that MySQL "

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 import mysql.connector
 
 from steps.clients.mysql.connection import Connection, query, quoted
-from steps.clients.mysql.error_numbers import cause_number
 from steps.clients.mysql.option_file import has_value
+from steps.clients.mysql.reserved import is_too_many_connections
 from steps.cluster.model.config.native_password import NATIVE_PASSWORD, native_password_setting
 from steps.core.errors import StepError
 from steps.core.log import log
@@ -17,7 +17,7 @@ from steps.runbooks.set_config.validate import ALL_SQL, VALUE_SQL, typed
 
 PERSISTED_SQL = "SELECT variable_value FROM performance_schema.persisted_variables WHERE variable_name = %s"
 
-WRONG_VALUE, TOO_MANY = 1231, 1040
+WRONG_VALUE = 1231
 
 
 class SettingRejected(StepError):
@@ -130,13 +130,9 @@ def _set_variable(connection: Connection, scope: str, setting: Setting) -> None:
 
 def connection_refused(pod: str, error: StepError) -> SettingRejected:
     """Return the error for a member that started rejecting new connections after the settings were applied."""
-    full = ". This is error 1040, which means that the setting leaves no connection free" if is_full(error) else ""
+    is_full = is_too_many_connections(error)
+    full = ". This is error 1040, which means that the setting leaves no connection free" if is_full else ""
     return SettingRejected(pod, f"new connections fail with these settings: {error}{full}")
-
-
-def is_full(error: Exception) -> bool:
-    """Return whether a server refused a connection because all its connections are in use."""
-    return TOO_MANY in (getattr(error, "errno", 0), cause_number(error))
 
 
 def restore_through_open_connections(

@@ -8,6 +8,7 @@ import mysql.connector
 
 from steps.clients.mysql.connection import SERVER_PORT, Connection, session
 from steps.clients.mysql.option_file import same_value, settings_of
+from steps.clients.mysql.reserved import is_too_many_connections
 from steps.cluster.locks.cluster_lock import ClusterLock, read_annotation
 from steps.cluster.model.client import Kube
 from steps.cluster.model.config import stored as cluster_config
@@ -18,7 +19,7 @@ from steps.cluster.operations.restarts.restart_plan import START_SECONDS, Server
 from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError, Temporary
 from steps.core.log import log
-from steps.runbooks.set_config.apply import SavedVariable, differences, is_full, read_variables, restore_variables
+from steps.runbooks.set_config.apply import SavedVariable, differences, read_variables, restore_variables
 from steps.runbooks.set_config.restart import replace_crashing, roll
 
 NAME = "set-config"
@@ -158,7 +159,8 @@ def _on_each_member(
             with session(addresses[pod], SERVER_PORT, cluster.credentials, what=pod) as connection:
                 results[pod] = action(connection, saved)
         except (mysql.connector.Error, StepError) as error:
-            rescue = f" ({RESCUE.format(pod=f'{pod} -n {cluster.namespace}')})" if is_full(error) else ""
+            is_full = is_too_many_connections(error)
+            rescue = f" ({RESCUE.format(pod=f'{pod} -n {cluster.namespace}')})" if is_full else ""
             failures.append(f"{pod}: {getattr(error, 'msg', '') or error}{rescue}")
     if failures:
         raise Temporary(f"These members could not be restored: {'; '.join(failures)}. The cluster stays locked.")

@@ -64,7 +64,7 @@ class Facts:
         queues: Replication queues, keyed by pod name.
         keyless: Tables without a primary key, as schema.table, or None if they could not be read.
         errant: Errant GTID sets keyed by pod name, or None if they could not be read.
-        pods: One message for each pod that is not ready, with the reason.
+        pods: A message with the reason for each pod that is not ready, keyed by pod name.
         abandoned_pods: Commands that remove the finalizers of stuck terminating server pods, keyed by pod name.
         each_router: Result of connecting to each ready Router's read-write port, keyed by pod name.
         pending: The operator's pending operations on the servers.
@@ -83,7 +83,7 @@ class Facts:
     queues: Mapping[str, Queues] = field(default_factory=dict)
     keyless: Sequence[str] | None = None
     errant: Mapping[str, str] | None = None
-    pods: Sequence[str] = ()
+    pods: Mapping[str, str] = field(default_factory=dict)
     abandoned_pods: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     restores: Sequence[OpenRestore] = ()
     each_router: Mapping[str, Route] = field(default_factory=dict)

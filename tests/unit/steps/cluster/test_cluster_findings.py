@@ -2,6 +2,10 @@
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from unittest.mock import Mock
+
+import pytest
+from mysql.connector import DatabaseError
 
 from steps.backups.catalog.model import Backup, Catalog
 from steps.backups.catalog.verifications import Verification
@@ -12,7 +16,7 @@ from steps.cluster.model.resource import Cluster
 from steps.cluster.state.facts.outage import Outage
 from steps.cluster.state.facts.values import Facts, OpenRestore, Queues, Route, Server
 from steps.cluster.state.operator.pending_work import PendingWork
-from steps.cluster.state.topology import Topology, View
+from steps.cluster.state.topology import AccessDenied, LoginDenied, Saturated, Topology, View, read_views
 from steps.orchestration.inspection.judge import judge_facts
 from tests.help.cluster.health_facts import GOOD, topology
 from tiphys.runs.backups import omitted_lines
@@ -52,7 +56,7 @@ def test_lost_quorum_is_critical_and_names_unreachable_members() -> None:
 
 
 def test_too_many_connections_is_not_reported_as_lost_quorum() -> None:
-    error = "DatabaseError: 1040: Too many connections"  # This is the format in which `read_views` records the error.
+    error = Saturated("DatabaseError: 1040: Too many connections")
     silent = {"demo-0": error, "demo-1": error, "demo-2": "InterfaceError: 2003: port 10400"}
     full = replace(GOOD, topology=Topology("demo", 3, unreachable=silent), writes=Route(), reads=Route())
     found = bad(full)["quorum"]
@@ -111,13 +115,15 @@ def test_even_count_lag_missing_keys_errant_gtids_and_pods_are_reported() -> Non
     many = [f"s.t{n}" for n in range(8)]
     assert "s.t4 and 3 more" in bad(replace(GOOD, keyless=many))["primary keys"].seen
     assert bad(replace(GOOD, errant={"demo-1": "x:1-3"}))["errant transactions"].severity == "critical"
-    held = bad(replace(GOOD, pods=["pod demo-1 waits"]))["pods"]
+    held = bad(replace(GOOD, pods={"demo-1": "pod demo-1 waits"}))["pods"]
     assert held.severity == "warning" and held.run
 
 
 def test_abandoned_pod_is_reported_with_the_command_to_release_it() -> None:
     facts = replace(
-        GOOD, pods=["pod demo-1 has ended", "pod demo-10 waits"], abandoned_pods={"demo-1": "kubectl patch"}
+        GOOD,
+        pods={"demo-1": "pod demo-1 has ended", "demo-10": "pod demo-10 waits"},
+        abandoned_pods={"demo-1": "kubectl patch"},
     )
     runs = [each.run for each in judge_pods(facts)]
     assert runs == [f"run: {REPAIR}; or release the pod with: kubectl patch", "run kubectl describe on that pod"]
@@ -231,3 +237,13 @@ def test_unreadable_s3_is_a_finding_instead_of_an_error() -> None:
         read_backups([Cluster({"metadata": {"name": "x"}})])
         == "no cluster has scheduled backups or binlog archiving enabled"
     )
+
+
+@pytest.mark.parametrize(
+    ("number", "reason_type"), [(1040, Saturated), (1045, LoginDenied), (3118, AccessDenied), (2003, str)]
+)
+def test_error_number_selects_the_type_of_the_reason(monkeypatch, number, reason_type) -> None:
+    monkeypatch.setattr("steps.cluster.state.topology.read_view", Mock(side_effect=DatabaseError("no", errno=number)))
+    _, unreachable = read_views({"demo-0": "unused"}, Mock())
+    assert type(unreachable["demo-0"]) is reason_type
+    assert unreachable["demo-0"] == f"DatabaseError: {number}: no"

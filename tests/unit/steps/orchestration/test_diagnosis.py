@@ -8,7 +8,7 @@ from steps.orchestration.diagnosis.diagnose import Diagnosis
 
 def test_full_volume_does_not_hide_another_members_disk():
     volumes = [Volume(f"db-{n}", disk_bytes=100, used_bytes=used) for n, used in enumerate((100, 98, 10))]
-    cause = Finding("disk", CRITICAL, "the volume of db-0 is full")
+    cause = Finding("disk", CRITICAL, "the volume of db-0 is full", pod="db-0")
     first, second = Diagnosis([cause]).explain(judge_storage(volumes))
     assert first == cause
     assert second.seen.startswith("db-1: 98%")
