@@ -10,7 +10,7 @@ from botocore.exceptions import ClientError
 from steps.backups.catalog.listing import read_catalog
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.inventory import list_page, list_uploads
-from steps.clients.s3.retry import translate_errors
+from steps.clients.s3.retry import Origins, translate_errors
 from steps.core.errors import StepError
 
 NOW = datetime(2027, 1, 9, tzinfo=UTC)
@@ -116,7 +116,7 @@ def test_denial_by_sts_advises_the_trust_policy():
 
 
 def test_bucket_that_is_only_read_is_not_advised_to_allow_deletions():
-    message = message_for("AccessDenied", TiphysSecret="offsite", TiphysReadOnly=True)
+    message = message_for("AccessDenied", TiphysOrigins=Origins("offsite"), TiphysReadOnly=True)
     assert "kms:Decrypt" in message and "Secret offsite" in message and "delete" not in message
 
 
