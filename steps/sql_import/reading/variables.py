@@ -2,6 +2,7 @@
 
 import re
 from dataclasses import replace
+from typing import Any
 
 from steps.clients.mysql.tokens import Cursor
 from steps.sql_import.reading.model import DEFAULT_SQL_MODE, BadFile, FileContents, NotPlain, Session
@@ -106,7 +107,8 @@ class Variables:
             value = supported_collation(value, self.survey)
         elif name == "character_set_client" and (value := value.lower()) not in CODECS:
             raise BadFile(f"the character set {value} is not supported. Dump with --default-character-set=utf8mb4")
-        self.session = replace(self.session, **{name: value})
+        changed: dict[str, Any] = {name: value}
+        self.session = replace(self.session, **changed)
 
 
 def without_server_settings(text: Text, survey: FileContents) -> str:
