@@ -7,6 +7,8 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
+from steps.backups.catalog.idle_groups import idle_groups
+from steps.backups.catalog.model import Catalog
 from steps.backups.status.max_age import BACKUP_DUE_HOURS
 from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, first
 from steps.cluster.model.labels import BACKUPS_LABEL, BINLOGS_LABEL
@@ -20,7 +22,6 @@ from steps.core.text import counted
 lazy from steps.backups.catalog.earlier_clusters import release_command, unreviewed_backups
 lazy from steps.backups.catalog.listing import read_catalog
 lazy from steps.backups.catalog.missing_files import has_all_files
-lazy from steps.backups.status.idle_backups import judge_idle_backups
 lazy from steps.clients.s3.bucket import Bucket
 lazy from steps.clients.s3.retry import ObjectNotFound
 
@@ -287,3 +288,13 @@ def format_age(time: timedelta) -> str:
     if hours < 2:
         return f"{hours * 60:.0f} min"
     return f"{hours:.0f} h" if hours < 72 else f"{hours / 24:.0f} days"
+
+
+def judge_idle_backups(catalog: Catalog, cluster: str, namespace: str) -> list[Finding]:
+    ours = [each for each in catalog.of(cluster, namespace) if not each.foreign]
+    groups = idle_groups(ours, catalog.at)
+    if not groups:
+        return []
+    seen = f"a method or selection gets no new backups, so pruning keeps {first([str(each) for each in groups], 3)}"
+    advice = [each.advice() for each in groups]
+    return [Finding("idle-backups", WARNING, seen, "the bucket can grow without limit", advice=advice)]

@@ -6,7 +6,7 @@ A run that needs approval ends its pod after the plan. The template shows the fo
 """
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from typing import Any, cast
@@ -24,15 +24,15 @@ from steps.cluster.operations.join_guard import guarding_joins
 from steps.cluster.operations.join_guard_event import update_guard_events
 from steps.cluster.operations.restarts.soundness import warn_of_unsound_members
 from steps.cluster.operations.standby_fence import changing_standby
+from steps.cluster.operations.switching.rules import LONG_PAUSE_SECONDS
 from steps.core.advice import offer_only
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.outputs import PLAN, OutputsWithRisk, reporting_unchanged, write_output
 from steps.core.termination import refuse_if_stopped
-from steps.core.text import DRY_RUN
+from steps.core.text import DRY_RUN, format_duration, wrapped
 from steps.orchestration.frame.attempts import resume, store_record
 from steps.orchestration.frame.definition import FAILURE, ChangeDefinition
 from steps.orchestration.frame.plan import Decision, Plan
-from steps.orchestration.frame.result import complete_summary
 from steps.orchestration.frame.review import reviewed_plan
 from steps.orchestration.rollback.custom import with_rollback_mark
 
@@ -225,3 +225,34 @@ class Runner[Outputs, Found]:
 
 def _with_risk[Outputs](outputs: Outputs, plan: Plan[Any]) -> Outputs:
     return replace(outputs, risk=plan.risk) if isinstance(outputs, OutputsWithRisk) else outputs
+
+
+def complete_summary(summary: str, history: History, earlier_actions: Sequence[str]) -> str:
+    """Return a summary with a long pause before it, and with the ended sessions and interruptions after it."""
+    notes = history.ended_sentences()
+    for seconds in history.interruptions:
+        notes.append(f"The run was interrupted for at most {format_duration(seconds)}, and then resumed.")
+    if earlier_actions:
+        notes.append(f"Earlier attempts: {'; '.join(earlier_actions)}.")
+    if history.interruptions and history.write_downtime is not None:
+        notes.append(
+            f"The longest write downtime was at least {history.write_downtime:.1f} s. That is a lower bound, because "
+            "no test client ran during the interruption."
+        )
+    lines = [*wrapped(_long_pause(history)), summary, *(line for note in notes for line in wrapped(note))]
+    return "\n".join(filter(None, lines))
+
+
+def _long_pause(history: History) -> str:
+    is_complete = history.write_downtime is not None and not history.interruptions
+    measured = history.write_downtime or 0.0
+    seconds = measured if is_complete else max(measured, history.pause_seconds)
+    if seconds <= LONG_PAUSE_SECONDS:
+        return ""
+    precision = ""
+    if history.interruptions:
+        precision = "at least "
+    elif not is_complete:
+        precision = "about "
+    cause = history.pause_cause or "the cause was not recorded before the run was interrupted"
+    return f"Warning: writes stopped for {precision}{seconds:.1f} s: {cause}."

@@ -3,6 +3,7 @@
 import math
 import os
 import time
+from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -27,7 +28,7 @@ from steps.backups.physical.monitor import DdlDelayed
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.clients.mysql.error_numbers import LOGIN_DENIED, cause_number
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.operations.election import election_weights
+from steps.cluster.operations.election import DEFAULT_WEIGHT, MAX_CAUGHT_UP_QUEUE, choose_primary, election_weights
 from steps.cluster.state.events import ENABLED, read_group_events
 from steps.cluster.state.topology import QUEUES_SQL, RECOVERING, Member, Topology
 from steps.core.advice import manual
@@ -36,7 +37,6 @@ from steps.core.errors import StepError, Temporary
 from steps.core.log import log
 from steps.core.rate_limit import RateLimiter
 from steps.runbooks.backup.base_choice import BASE_AGE_DAYS, BaseChoice, BaseFinder
-from steps.runbooks.backup.base_member import least_likely_primary
 from steps.runbooks.backup.catch_up import CatchUp
 from steps.runbooks.backup.physical import PhysicalOptions, require_key, write_physical_backup
 
@@ -264,3 +264,19 @@ def _log_limits(manifest: Manifest) -> None:
             tables=manifest.keyless,
             meaning="Group Replication will reject the rows of these tables during a restore",
         )
+
+
+def least_likely_primary(secondaries: Sequence[Member], weights: Mapping[str, int], queues: Mapping[str, int]) -> str:
+    """Return the ID of the caught-up secondary that is least likely to be promoted, or "" if none is caught up."""
+
+    def weight(member: Member) -> int:
+        return weights.get(member.pod, DEFAULT_WEIGHT)
+
+    # The present queues say nothing about those at a later switch.
+    after_switch = choose_primary(secondaries, weights, {})
+    # Among members of one version, MySQL elects the highest weight and then the lowest UUID.
+    by_election = sorted(secondaries, key=lambda member: (-weight(member), member.id))
+    caught_up = [each for each in by_election if each.id in queues and queues[each.id] <= MAX_CAUGHT_UP_QUEUE]
+    # If the two rules disagree, avoid the target of a switch, because every rolling restart has one.
+    candidates = [each for each in caught_up if each is not after_switch] or caught_up
+    return candidates[-1].id if candidates else ""

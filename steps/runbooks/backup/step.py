@@ -6,45 +6,56 @@ from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
+from steps.backups.catalog.keep import keep_backup
 from steps.backups.dump_format.manifest import PHYSICAL, Manifest
 from steps.backups.dump_format.server_schema import Selection
+from steps.backups.dumping.memory import MEMORY_MIB, MIB, USABLE_SHARE, memory_for
 from steps.backups.encryption import Keyring
 from steps.backups.key_record import record_key, require_key_if_used
 from steps.backups.loading.missing import MOST_NAMES
-from steps.backups.physical.monitor import DonorNeeded
+from steps.backups.physical.monitor import REDO_BYTES, REDO_SHARE, DonorNeeded
 from steps.backups.restoring.unfinished import refuse_unfinished_restore
 from steps.backups.status.divergence import find_diverged, write_receipt
 from steps.backups.status.volume import room_advice
+from steps.clients.kube.quantities import amount, format_size
 from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.name_pattern import split_patterns
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import StorageFull
+from steps.cluster.health.storage import resize_advice
 from steps.cluster.model import client
+from steps.cluster.model.client import Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
+from steps.cluster.model.operator.data_volumes import size_in_spec
+from steps.cluster.model.origin import trigger_of
 from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.source import SourceSpec
 from steps.cluster.operations.restarts.soundness import without
 from steps.cluster.state.divergence import as_member, compare_members
 from steps.cluster.state.facts.read_facts import read_errant
+from steps.cluster.state.facts.read_servers import read_servers
 from steps.cluster.state.operator.accounts import names_in_secrets
 from steps.cluster.state.topology import Topology, read_topology
 from steps.cluster.state.waiting import ClusterSnapshot
 from steps.core.advice import check_cluster, offer
 from steps.core.declare import parameter, step
+from steps.core.documents import lookup
 from steps.core.errors import Incomplete, Refused, StepError, Temporary
 from steps.core.log import log
+from steps.core.own_pod import own_pod
 from steps.core.polling import poll
 from steps.core.submission import submit
 from steps.core.termination import fail_on_sigterm
 from steps.core.text import format_bytes, join_names
 from steps.runbooks.backup.base_choice import describe_choice
 from steps.runbooks.backup.job import BackupJob, back_up
-from steps.runbooks.backup.keeping import days_to_keep, keep_new_backup
 from steps.runbooks.backup.operator import backup as operator_backup
-from steps.runbooks.backup.options import BackupOptions
+from steps.runbooks.backup.options import DEFAULT_KEEP_DAYS, BackupOptions
 from steps.runbooks.backup.physical import require_key
-from steps.runbooks.backup.resources import default_memory, warn_of_redo
+
+_SCHEDULES = ("schedule", "calendar")
 
 REJOIN_SECONDS = 1800
 """Time that a physical backup waits for a member after it has released the donor for that member's clone."""
@@ -209,3 +220,52 @@ def _outputs(manifest: Manifest, seconds: float) -> BackupOutputs:
         if not manifest.diverged:
             raise Incomplete(f"{manifest.behind} Back up again with method=tiphys.", outputs)
     return outputs
+
+
+def days_to_keep(kube: Kube, options: BackupOptions) -> int:
+    """Return `keep-days`. By default, a backup is kept unless a schedule has started its run."""
+    if options.keep_days is not None:
+        return options.keep_days
+    name = os.environ.get("TIPHYS_WORKFLOW")
+    run = kube.find("workflows", name) if name else None
+    return 0 if run and trigger_of(run) in _SCHEDULES else DEFAULT_KEEP_DAYS
+
+
+def keep_new_backup(bucket: Bucket, name: str, days: int, options: BackupOptions) -> None:
+    """Keep a finished backup for `days`. A failure fails the run only if the run has set `keep-days`."""
+    if not days:
+        return
+    try:
+        keep = keep_backup(bucket, name, options.namespace, days, options.note or "")
+    except StepError as error:
+        if options.keep_days:
+            raise
+        log("warning-given", message=f"{name} is complete, but only the retention rules keep it: {error}")
+    else:
+        log("backup-kept", backup=name, because=[str(keep)])
+
+
+def default_memory(kube: Kube, parallel: int) -> int:
+    """Return the memory in MiB for `parallel` connections, or less if the limit of the step's pod requires that."""
+    needed = memory_for(parallel)
+    pod = own_pod()
+    if needed == MEMORY_MIB or pod is None:
+        return needed
+    main = next(each for each in kube.get("pods", pod.name)["spec"]["containers"] if each["name"] == "main")
+    limit = int(amount(lookup(main, "resources", "limits", "memory")))
+    usable = max(MEMORY_MIB, int(limit * USABLE_SHARE) // MIB)
+    return min(needed, usable) if limit else needed
+
+
+def warn_of_redo(cluster: Cluster, topology: Topology, credentials: Credentials) -> None:
+    """Warn if the volume size in the spec leaves a member no room for the redo that a physical backup may keep."""
+    size = int(amount(size_in_spec(cluster)))
+    for server in read_servers({member.pod: member.address for member in topology.members}, credentials, 5):
+        allowed = max(REDO_BYTES, int(REDO_SHARE * server.data_bytes))
+        redo = min(allowed, server.data_bytes)  # The copy of a small server ends long before it reaches the limit.
+        needed = (server.stored_bytes or 0) + redo
+        if 0 < size < needed:
+            reason = f"The backup may add {format_size(redo)} of redo, which can fill the volume of {server.pod}."
+            log("warning-given", message=reason)
+            offer(resize_advice(cluster.name, reason, needed, size))
+            return

@@ -5,28 +5,36 @@ from typing import Any
 
 import click
 
+from steps.backups.comparison.members.compare import compare
+from steps.backups.comparison.members.findings import State
+from steps.backups.comparison.members.tables import list_tables
+from steps.backups.dump_format.server_schema import Selection
 from steps.backups.status.divergence import backup_advice, rebuild_advice
+from steps.clients.mysql.connection import Credentials
 from steps.clients.mysql.gtid import GtidSet
 from steps.cluster.locks.record import SUSPENDED
 from steps.cluster.locks.waiting_rollback import after_rebuild
 from steps.cluster.model import options as shared
-from steps.cluster.model.client import CLUSTERS
+from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import ApprovalOutputs
 from steps.cluster.model.unconfigured import REBUILT, unconfigured_annotation
 from steps.cluster.operations.new_servers import configure_server
+from steps.cluster.state.divergence import as_member
 from steps.cluster.state.topology import Topology, read_topology
 from steps.core.advice import Advice
 from steps.core.declare import option, option_field, parameter, step
 from steps.core.errors import BadParameters, Refused, StepError, Temporary
-from steps.core.log import log
+from steps.core.log import log, progress
 from steps.core.parameters import Text
+from steps.core.rate_limit import RateLimiter
+from steps.core.text import join_names
 from steps.orchestration.frame.change import Change
 from steps.orchestration.frame.plan import Decision, Plan
 from steps.runbooks.rebuild_member import plan as rules
 from steps.runbooks.rebuild_member import result, survey, volume
 from steps.runbooks.rebuild_member.clone import Clone
-from steps.runbooks.rebuild_member.rows import with_rows
+from steps.runbooks.rebuild_member.plan import Facts
 from steps.runbooks.rebuild_member.runbook import RUNBOOK
 
 MEMBER = Text("a pod name or an ordinal", "a-z0-9.-", 253, first="a-z0-9", last="a-z0-9", example="orders-db-2")
@@ -297,3 +305,24 @@ def rebuild_member(options: RebuildMemberOptions) -> RebuildMemberOutputs:
     except ValueError as error:
         raise BadParameters(f"errant-gtids: {error}. Pass the output of rebuild-preflight.") from error
     return Rebuild(options, claim_uid=options.claim_uid, planned=planned, seconds=options.timeout_seconds).run()
+
+
+def with_rows(kube: Kube, facts: Facts, credentials: Credentials) -> Facts:
+    """Return `facts` with the tables that differ, or with the reason why not all were compared."""
+    topology, primary = facts.topology, facts.topology.primary
+    assert primary is not None
+    outsider = as_member(topology, kube.servers(topology.cluster), facts.pod)
+    member = next((each for each in topology.secondaries if each.pod == facts.pod), outsider)
+    pair = replace(topology, expected=0, members=(primary, member))  # With 0, no other server is reported as absent.
+    state = State(workflow="")
+    try:
+        with primary.session(credentials, read_timeout=900) as connection:
+            rows = sum(list_tables(connection, Selection(), "table_rows").values())
+        with progress("rows compared", rows, "rows") as bar:
+            compare(lambda: pair, credentials, Selection(), state, limiter=RateLimiter(0), bar=bar, save=lambda: None)
+    except StepError as error:
+        state.skip(facts.pod, str(error))
+    if state.different:
+        differences = [f"their rows differ in {join_names(state.names, 5)}"]
+        return replace(facts, own_comparison=replace(facts.own_comparison, differences=differences))
+    return replace(facts, uncompared=join_names([f"{name}: {why}" for name, why in state.skipped.items()], 3))

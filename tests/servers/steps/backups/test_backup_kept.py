@@ -11,7 +11,7 @@ from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.labels import TRIGGER_LABEL
 from steps.core.errors import StepError
 from steps.orchestration.manifest import run_manifest
-from steps.runbooks.backup import keeping
+from steps.runbooks.backup import step as backup_step
 from steps.runbooks.backup.options import BackupOptions
 from steps.runbooks.backup.step import backup
 from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
@@ -53,13 +53,13 @@ def test_default_depends_on_what_started_the_run(kube, monkeypatch, request, lab
     kube.create("workflows", run)
     request.addfinalizer(lambda: kube.delete("workflows", "backup-1"))
     monkeypatch.setenv("TIPHYS_WORKFLOW", "backup-1")
-    assert keeping.days_to_keep(kube, options(keep_days=given)) == expected
+    assert backup_step.days_to_keep(kube, options(keep_days=given)) == expected
 
 
 @pytest.mark.variation
 def test_bucket_that_refuses_the_request_fails_only_a_run_that_asked(monkeypatch, capsys):
-    monkeypatch.setattr(keeping, "keep_backup", Mock(side_effect=StepError("Access denied.")))
-    keeping.keep_new_backup(None, "demo-1", 30, options())
+    monkeypatch.setattr(backup_step, "keep_backup", Mock(side_effect=StepError("Access denied.")))
+    backup_step.keep_new_backup(None, "demo-1", 30, options())
     assert "only the retention rules keep it" in capsys.readouterr().err
     with pytest.raises(StepError):
-        keeping.keep_new_backup(None, "demo-1", 30, options(keep_days=30))
+        backup_step.keep_new_backup(None, "demo-1", 30, options(keep_days=30))

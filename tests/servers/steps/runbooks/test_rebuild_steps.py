@@ -22,7 +22,8 @@ from steps.core.errors import Refused, StepError, Temporary, TimedOut, VerdictFa
 from steps.orchestration.inspection.examine import examine
 from steps.orchestration.rollback.step import roll_back_run
 from steps.runbooks.reap.step import reap
-from steps.runbooks.rebuild_member import rows, survey, volume
+from steps.runbooks.rebuild_member import step as rebuild_step
+from steps.runbooks.rebuild_member import survey, volume
 from steps.runbooks.rebuild_member.clone import Clone
 from steps.runbooks.rebuild_member.step import rebuild_member, rebuild_preflight
 from steps.runbooks.scale_cluster import step as scale_step
@@ -543,7 +544,7 @@ def test_member_outside_the_group_is_compared_until_it_falls_behind(kube, group)
 @pytest.mark.variation
 def test_comparison_that_fails_is_refused_but_purged_logs_are_not(kube, group, monkeypatch):
     plan = preflight()
-    for module, name in ((divergence, "read_recent_commits"), (rows, "compare")):
+    for module, name in ((divergence, "read_recent_commits"), (rebuild_step, "compare")):
         with monkeypatch.context() as patch:
             patch.setattr(module, name, Mock(side_effect=Temporary("no answer")))
             with pytest.raises(Refused, match=r"no answer.*accept=uncompared"):

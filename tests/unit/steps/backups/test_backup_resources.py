@@ -6,7 +6,7 @@ import pytest
 
 from steps.backups.dumping.memory import plan_memory
 from steps.core import own_pod
-from steps.runbooks.backup.resources import default_memory
+from steps.runbooks.backup.step import default_memory
 
 
 def memory_in_pod(monkeypatch, parallel, limit):

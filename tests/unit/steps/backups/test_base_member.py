@@ -3,7 +3,7 @@
 import pytest
 
 from steps.cluster.state.topology import Member
-from steps.runbooks.backup.base_member import least_likely_primary
+from steps.runbooks.backup.job import least_likely_primary
 
 
 @pytest.mark.parametrize(

@@ -10,8 +10,7 @@ from click.testing import CliRunner
 from steps.backups.catalog.keep import Keep, keep_backup, keep_key, release_backup, write_keep
 from steps.backups.catalog.listing import find_backup, finished_backups, read_catalog
 from steps.backups.pruning.removal import remove
-from steps.backups.status.backups import backup_status, judge_backups
-from steps.backups.status.idle_backups import judge_idle_backups
+from steps.backups.status.backups import backup_status, judge_backups, judge_idle_backups
 from steps.cluster.model.resource import Cluster
 from steps.core.caveats import take_caveats
 from steps.core.errors import StepError
