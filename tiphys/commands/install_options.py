@@ -111,6 +111,9 @@ def parse_values(file: IO[str] | None) -> str:
         raise click.UsageError(f"--values {file.name} is not valid (see docs/install.md#pods):{problems}")
     if reserved := [key for key in values.get("commonLabels", {}) if pod_values.RESERVED_LABEL.match(key)]:
         raise click.UsageError(f"commonLabels cannot set {reserved[0]}, because Tiphys or Argo selects objects by it")
+    if pod_values.annotation_bytes(values) > pod_values.MAX_ANNOTATION_BYTES:
+        limit = f"{pod_values.MAX_ANNOTATION_BYTES // 1024} KiB"
+        raise click.UsageError(f"podAnnotations has more than {limit}, so no pod could start. Shorten the values")
     return json.dumps(values, sort_keys=True)
 
 

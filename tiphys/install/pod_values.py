@@ -14,6 +14,13 @@ REMOVE = "none"
 """The amount that removes a request or a limit."""
 RESERVED_LABEL = re.compile(r"app\.kubernetes\.io/(part-of|managed-by)$|tiphys\.dev/|workflows\.argoproj\.io/")
 """The labels that `commonLabels` must not set."""
+MAX_ANNOTATION_BYTES = 256 * 1024
+"""What Kubernetes allows for all annotations of a pod."""
+
+
+def annotation_bytes(values: Object) -> int:
+    """Return the size of `podAnnotations` as Kubernetes counts it."""
+    return sum(len(f"{key}{text}".encode()) for key, text in _texts(values.get("podAnnotations", {})).items())
 
 
 def apply(objects: list[Object], values: Object) -> None:

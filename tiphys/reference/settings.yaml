@@ -211,7 +211,7 @@
     priorityClassName: The priority class of every pod.
     tolerations: Tolerations for every pod.
     nodeSelector: The node selector of every pod.
-    podAnnotations: Annotations for every pod.
+    podAnnotations: Annotations for every pod, at most 256 KiB in total.
     resources: Changes to the [requests and limits](install.md#resources).
     omitRunAsUser: "`true` omits `runAsUser`, `runAsGroup` and `fsGroup`, so that OpenShift can assign them."
     allowEviction: "`true` omits the annotations that keep [autoscalers](install.md#pods) from evicting steps."

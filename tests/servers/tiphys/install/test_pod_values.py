@@ -170,6 +170,7 @@ def test_encryption_settings_reach_the_artifact_repository(
         ("a: [", ["is not valid YAML"]),
         ("env: []\nenv: []", ["line 2 repeats the key 'env'"]),
         ("commonLabels: {tiphys.dev/part: a}", ["commonLabels cannot set tiphys.dev/part"]),
+        pytest.param(f"podAnnotations: {{a: {'x' * 2**18}}}", ["podAnnotations has more than 256 KiB"], id="large"),
         ("env: [{value: a}, {name: A B}]", ["env[0] lacks name", "env[1].name cannot be 'A B'"]),
         ("[1]", ["the file is [1]; expected object"]),
         (
