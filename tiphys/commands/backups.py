@@ -30,7 +30,7 @@ lazy from steps.backups.catalog.model import Backup, Catalog
 lazy from steps.backups.catalog.origin import cluster_of
 lazy from steps.backups.catalog.retention import Decision
 lazy from steps.backups.dump_format.layout import backup_prefix
-lazy from steps.backups.dump_format.manifest import MANIFEST, Manifest
+lazy from steps.backups.dump_format.source import stored_manifest
 lazy from steps.backups.mirror.location import Location
 lazy from steps.clients.kube.installation import SETTING, fingerprint, installation_id, parse_id
 lazy from steps.clients.s3.bucket import Bucket
@@ -194,7 +194,7 @@ def show_backup(
         if not matches:
             raise ToolError(_explain_missing(whole_catalog(bucket, catalog), name, source_cluster, location.namespace))
         backup, decision = matches[0], _decisions(cluster, bucket, catalog, location)[matches[0].name]
-        manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
+        manifest = stored_manifest(bucket, backup_prefix(backup.name))
         bucket_name, span = bucket.name, _spans(cluster, location, bucket, [backup]).get(backup.name)
     if output == "table":
         lines = page(

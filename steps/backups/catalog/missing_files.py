@@ -9,8 +9,8 @@ from typing import Protocol
 
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import backup_prefix
-from steps.backups.dump_format.manifest import MANIFEST, BaseReference, Manifest
-from steps.backups.dump_format.source import S3Source
+from steps.backups.dump_format.manifest import BaseReference
+from steps.backups.dump_format.source import S3Source, stored_manifest
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.retry import ObjectNotFound
 from steps.core.errors import StepError
@@ -42,7 +42,7 @@ def lacking_files(bucket: Bucket, name: str) -> str:
 def _compare_with_manifest(source: S3Source) -> tuple[str, BaseReference | None]:
     """Describe which of its own files a backup lacks, and return its base too."""
     try:
-        manifest = Manifest.parse(source.bucket.get(source.prefix + MANIFEST), physical=True)
+        manifest = stored_manifest(source.bucket, source.prefix)
     except InvalidDump:
         return "", None  # The restore reports a damaged manifest when it opens the backup.
     files, sizes = manifest.objects, source.objects()

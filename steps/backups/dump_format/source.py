@@ -9,7 +9,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Protocol
 
-from steps.backups.documents import loads
+from steps.backups.documents import InvalidDump, loads
 from steps.backups.dump_format.manifest import MANIFEST, Manifest, check_name
 from steps.backups.dump_format.packs import PREFIX as PACK_PREFIX
 from steps.backups.dump_format.packs import PackReader
@@ -27,6 +27,9 @@ from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.download import ObjectStream
 from steps.clients.s3.retry import ObjectNotFound
 from steps.core.errors import StepError
+
+MAX_MANIFEST_BYTES = 256 * 2**20
+"""Enough for more than a million files. Parsing a manifest takes several times its size in memory."""
 
 
 class Stream(Protocol):
@@ -55,6 +58,21 @@ class Source(Protocol):
 def read_all(source: Source, name: str) -> bytes:
     """Read a small file into memory."""
     return _read_and_close(source.open(name))
+
+
+def download_manifest(bucket: Bucket, prefix: str) -> bytes:
+    """Return the tiphys.json under a prefix as it is stored. Raise InvalidDump if it is too large."""
+    with closing(ObjectStream(bucket, prefix + MANIFEST)) as stream:
+        head = stream.read(2**20)
+        if stream.size > MAX_MANIFEST_BYTES:
+            limit = MAX_MANIFEST_BYTES // 2**20
+            raise InvalidDump(f"{MANIFEST} is damaged: it is larger than {limit} MiB. Use a different backup.")
+        return head + read_to_end(stream)
+
+
+def stored_manifest(bucket: Bucket, prefix: str) -> Manifest:
+    """Return the manifest of a dump or a physical backup. This needs no key, and does not authenticate it."""
+    return Manifest.parse(download_manifest(bucket, prefix), physical=True)
 
 
 def _read_and_close(stream: Stream) -> bytes:
@@ -130,6 +148,9 @@ class _DecryptingSource:
     def _open(self, name: str, start: int = 0) -> Stream:
         raise NotImplementedError
 
+    def _stored_manifest(self) -> bytes:
+        return _read_and_close(self._open(MANIFEST))
+
     def _read_range(self, name: str, start: int, size: int) -> bytes:
         with closing(self._open(name, start)) as stream:
             return stream.read(size)
@@ -143,7 +164,7 @@ class _DecryptingSource:
 
     def _read_manifest(self) -> tuple[bytes, Cipher | None]:
         try:
-            content = _read_and_close(self._open(MANIFEST))
+            content = self._stored_manifest()
         except ObjectNotFound:
             return b"", None
         keyring, document = self._keyring or Keyring.read(os.environ), loads(MANIFEST, content)
@@ -217,6 +238,9 @@ class S3Source(_DecryptingSource):
 
     def _open(self, name: str, start: int = 0) -> Stream:
         return ObjectStream(self.bucket, self.prefix + name, start)
+
+    def _stored_manifest(self) -> bytes:
+        return download_manifest(self.bucket, self.prefix)
 
     def _read_range(self, name: str, start: int, size: int) -> bytes:
         return self.bucket.head(self.prefix + name, size, start)

@@ -9,7 +9,8 @@ from steps.backups.catalog.listing import finished_backups
 from steps.backups.catalog.model import Backup
 from steps.backups.catalog.recent import recent_backups
 from steps.backups.dump_format.layout import backup_prefix
-from steps.backups.dump_format.manifest import MANIFEST, Manifest
+from steps.backups.dump_format.manifest import Manifest
+from steps.backups.dump_format.source import stored_manifest
 from steps.backups.dump_format.source_settings import MANAGED, read_settings, read_variables
 from steps.clients.kube.errors import NotFound
 from steps.clients.mysql.option_file import same_value, settings_of
@@ -60,7 +61,7 @@ def _newest_first(source: Source) -> Iterator[Backup]:
 def _newest_manifest(source: Source) -> Manifest:
     for backup in _newest_first(source):
         if belongs_to(backup, source.extent.archive.history):
-            return Manifest.parse(source.bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
+            return stored_manifest(source.bucket, backup_prefix(backup.name))
     raise StepError("it has no backup")
 
 

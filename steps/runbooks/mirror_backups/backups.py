@@ -7,6 +7,7 @@ from steps.backups.catalog.origin import cluster_of
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, File, Manifest
+from steps.backups.dump_format.source import download_manifest, stored_manifest
 from steps.clients.mysql.gtid import GtidSet
 from steps.clients.s3.parallel import map_ahead
 from steps.clients.s3.retry import ObjectNotFound
@@ -36,7 +37,7 @@ def copy_backup(sides: Sides, name: str, mirrored: Sequence[Backup]) -> bool:
     copier = Copier(source, sides.mirror, STREAMS)
     try:
         with rejecting_unreadable():
-            content = source.get(folder + MANIFEST)
+            content = download_manifest(source, folder)
             manifest = _checked_manifest(sides, name, content, mirrored)
             _copy_files(copier, folder, name, manifest.objects)
     except (ObjectNotFound, DamagedSource) as error:
@@ -57,7 +58,7 @@ def lost_files(sides: Sides, backup: Backup, sizes: Mapping[str, int]) -> list[s
     if has_full_size and sizes == sides.source.keys(folder):
         return []
     try:
-        files = Manifest.parse(sides.mirror.get(folder + MANIFEST), physical=True).objects
+        files = stored_manifest(sides.mirror, folder).objects
     except InvalidDump, ObjectNotFound:
         return [MANIFEST]
     return [name for name, file in files.items() if sizes.get(folder + name) != file.size]
@@ -69,7 +70,7 @@ def copy_again(sides: Sides, name: str, lost: Sequence[str], mirrored: Sequence[
         copy_backup(sides, name, mirrored)
         return
     folder = backup_prefix(name)
-    manifest = Manifest.parse(sides.mirror.get(folder + MANIFEST), physical=True)
+    manifest = stored_manifest(sides.mirror, folder)
     files = {file: entry for file, entry in manifest.objects.items() if file in lost}
     _copy_files(Copier(sides.source, sides.mirror, STREAMS), folder, name, files)
 

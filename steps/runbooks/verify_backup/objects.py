@@ -12,6 +12,7 @@ from steps.backups.catalog.verifications import record_damage
 from steps.backups.documents import InvalidDump
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.manifest import MANIFEST, BaseReference, File, Manifest
+from steps.backups.dump_format.source import stored_manifest
 from steps.backups.scratch.records import Damage, ObjectsResult, VerificationRequest
 from steps.clients.s3.bucket import Bucket
 from steps.clients.s3.download import ObjectStream
@@ -34,7 +35,7 @@ def verify_objects(request: VerificationRequest) -> ObjectsResult:
             closing(request.location.open(request.parallel + 4)) as bucket,
             read_lease(bucket, request.backup, request.run, lingers=True),
         ):
-            manifest = Manifest.parse(bucket.get(backup_prefix(request.backup) + MANIFEST), physical=True)
+            manifest = stored_manifest(bucket, backup_prefix(request.backup))
             result = check_objects(bucket, backup_prefix(request.backup), manifest, request.parallel)
             if manifest.base:
                 result = _with_base(result, bucket, manifest.base, request)
@@ -48,7 +49,7 @@ def _with_base(own: ObjectsResult, bucket: Bucket, base: BaseReference, request:
     """Add the files of a differential's base. If they are damaged, record that for its other differentials."""
     folder = backup_prefix(base.name)
     try:
-        manifest = Manifest.parse(bucket.get(folder + MANIFEST), physical=True)
+        manifest = stored_manifest(bucket, folder)
     except ObjectNotFound, InvalidDump:
         manifest = None
     if manifest is None or not base.matches(manifest.encryption):

@@ -17,7 +17,7 @@ from steps.backups.catalog.listing import finished_backups
 from steps.backups.catalog.model import Backup
 from steps.backups.catalog.origin import cluster_of
 from steps.backups.dump_format.layout import backup_prefix
-from steps.backups.dump_format.manifest import MANIFEST, Manifest
+from steps.backups.dump_format.source import stored_manifest
 from steps.backups.loading.rows import Target
 from steps.backups.physical.seeding.baseline import as_cloned, read_baseline
 from steps.backups.restoring.primary import wait_for_primary
@@ -139,7 +139,7 @@ def _why_not_replayable(extent: Extent, backup: Backup) -> ReplayResult | None:
 def _new_comparison(
     bucket: Bucket, extent: Extent, backup: Backup, scratch: Target, live: LiveCluster, options: CompareOptions
 ) -> SourceComparison:
-    manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
+    manifest = stored_manifest(bucket, backup_prefix(backup.name))
     accounts = manifest.settings.operator_accounts
     # A dump keeps the types of the values in JSON documents only if it has recorded them. A clone always does.
     keeps_json_types = manifest.json_types or bool(manifest.physical)

@@ -25,6 +25,7 @@ from steps.backups.dump_format.manifest import (
     check_name,
     is_physical_manifest,
 )
+from steps.backups.dump_format.source import download_manifest
 from steps.backups.encryption import HOW_TO_ACCEPT, Cipher, DecryptionError, Keyring, check_plain_allowed
 from steps.backups.key_policy import accept_option, accept_unencrypted
 from steps.backups.mirror.location import Location, LocationOptions
@@ -226,7 +227,9 @@ def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False
         Refused: The backup is not encrypted, but must be.
     """
     try:
-        content = bucket.get(key)
+        content = download_manifest(bucket, key.removesuffix(MANIFEST))
+    except InvalidDump as error:
+        return str(error)
     except ObjectNotFound:
         raise BadParameters(
             f"{backup} has no {MANIFEST}, so it is unfinished or was made by another tool. To get a verifiable "
