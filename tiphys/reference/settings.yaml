@@ -304,6 +304,7 @@
     tiphys.dev/local-dump: Marks a scratch cluster whose recovered tables were dumped to a pod's disk.
     tiphys.dev/scratch: The label of a scratch cluster, with the run that will delete it.
     tiphys.dev/requested-at: An annotation with the time at which a scratch cluster was requested.
+    tiphys.dev/verified-stages: An annotation with the digests of the records that a verification has uploaded, so that a retry repeats no finished stage.
     tiphys.dev/workflow: An annotation of a MySQLBackup, with the run that requested it.
     tiphys.dev/cordoned: An annotation that records the cordon of a node by a drill.
     tiphys.dev/since: An annotation with the creation time of a partition's NetworkPolicy.
