@@ -157,6 +157,7 @@ ACCOUNTS_BY_MODULE = {
     "orchestration/notify/sweep.py": [REAP],
     "drills/faults/router_kill.py": [RUNBOOKS],
     "drills/run.py": [RUNBOOKS],
+    "drills/verify.py": [RUNBOOKS, DRAINS],
     "drills/sampler.py": [RUNBOOKS],
     "drills/faults/fault.py": [RUNBOOKS],
     "drills/workload/app_endpoint.py": [SET_RESOURCES, RUNBOOKS],
