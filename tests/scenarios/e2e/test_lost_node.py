@@ -151,7 +151,9 @@ def follow_repairs(platform, repair):
 def assert_nothing_is_locked(subject):
     patiently(lambda: not subject.lock(), "the cluster lock to be released")
     wait_for(lambda: not any(subject.everywhere(LOCKS)), "the locks in MySQL to be released")
-    assert not any(subject.everywhere(WORK_TABLES))
+    assert {tuple(row) for rows in subject.everywhere(WORK_TABLES) for row in rows} <= {("tiphys", "ledger")}
+    # An exit handler that finds no primary leaves the test rows to the next `reap` that finds the cluster unlocked.
+    patiently(lambda: not any(subject.everywhere(WORK_TABLES)), "reap to remove the test rows")
     # Together, these need the cluster's mutexes and its lock.
     for runbook in ("backup", "switch-primary"):
         subject.platform.succeeds(runbook, cluster=subject.name)
