@@ -15,7 +15,7 @@ REMOVE = "none"
 RESERVED_LABEL = re.compile(r"app\.kubernetes\.io/(part-of|managed-by)$|tiphys\.dev/|workflows\.argoproj\.io/")
 """The labels that `commonLabels` must not set."""
 MAX_ANNOTATION_BYTES = 256 * 1024
-"""What Kubernetes allows for all annotations of a pod."""
+"""The limit of Kubernetes for the total size of a pod's annotations."""
 
 
 def annotation_bytes(values: Object) -> int:
