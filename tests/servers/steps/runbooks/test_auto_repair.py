@@ -13,6 +13,7 @@ from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.advice import Risk, manual, take_offered
 from steps.core.submission import submit
 from steps.orchestration.auto_repair.start import start_after_check
+from steps.orchestration.diagnosis.causes import wait_then_check
 from steps.orchestration.manifest import run_manifest
 from steps.orchestration.records import RECORDS
 from steps.runbooks.auto_repair import step
@@ -67,7 +68,7 @@ def cures(kube):
 
 
 def test_operator_gets_time_for_its_own_repair(kube, repair):
-    wait = manual("Wait for it.", "A server is restarting.")
+    wait = wait_then_check("Wait for it", "A server is restarting.", "demo", "tiphys")
     assert repair([wait], [REPAIR], [REPAIR], [], operator_seconds=600).outcome == "unneeded"
     assert cures(kube) == []
     assert repair([wait], [REPAIR], []).outcome == "healed"
