@@ -85,14 +85,16 @@ class Progress:
         self.what, self.total, self.unit, self.interval = what, max(total, 1), unit, interval
         self.done = 0
         self._started = self._last = polling.now()
+        self._lock = threading.Lock()
 
     def advance(self, amount: int) -> None:
-        """Add `amount` completed units, and report progress if a report is due."""
-        self.done += amount
-        now = polling.now()
-        if now - self._last >= self.pause(now - self._started):
-            self._last = now
-            self._report(now)
+        """Add `amount` completed units, and report progress if a report is due. Any thread may call this."""
+        with self._lock:
+            self.done += amount
+            now = polling.now()
+            if now - self._last >= self.pause(now - self._started):
+                self._last = now
+                self._report(now)
 
     def pause(self, elapsed: float) -> float:
         """Return the interval between reports, in seconds, for an operation that has run for `elapsed` seconds."""

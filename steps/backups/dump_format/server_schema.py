@@ -1,8 +1,11 @@
 """Reads the schemas, tables, views, stored programs and accounts that a backup will contain."""
 
+from collections import defaultdict
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from functools import cached_property
+from itertools import batched
 from typing import Any
 
 from steps.backups.dump_format.columns import COLUMN_PARTS, Column, as_text, parse_columns, primary_key_of
@@ -28,9 +31,9 @@ SYSTEM_SCHEMAS = (
 """Internal schemas of MySQL, the operator and Tiphys. They are not backed up, because every cluster has its own."""
 
 TABLES_PER_QUERY = 200
-"""Maximum number of tables per `information_schema` query, because a schema may have tens of thousands of tables."""
+"""Maximum number of tables or schemas per `information_schema` query, because there may be tens of thousands."""
 
-_RowsByTable = dict[str, list[tuple[Any, ...]]]
+_RowsByTable = dict[tuple[str, str], list[tuple[Any, ...]]]
 
 
 @dataclass(frozen=True)
@@ -131,7 +134,8 @@ def read_schemas(connection: Connection, selection: Selection) -> list[SchemaInf
     names = [str(row[0]) for row in query(connection, "SELECT schema_name FROM information_schema.schemata ORDER BY 1")]
     selected = [name for name in names if name.lower() not in selection.system_schemas and selection.schema(name)]
     column_cache: dict[Column, Column] = {}
-    schemas = [_schema(connection, name, selection, column_cache) for name in selected]
+    batches = batched(selected, TABLES_PER_QUERY, strict=False)
+    schemas = [schema for batch in batches for schema in _schemas(connection, batch, selection, column_cache)]
     return [schema for schema in schemas if schema.tables or schema.views or selection.whole_schema(schema.name)]
 
 
@@ -166,82 +170,84 @@ def check_include(catalog: list[SchemaInfo], selection: Selection, there: Existi
         )
 
 
-def _schema(
-    connection: Connection, schema: str, selection: Selection, column_cache: dict[Column, Column]
-) -> SchemaInfo:
-    rows = query(
-        connection,
-        "SELECT table_name, table_type, engine, table_rows, avg_row_length FROM information_schema.tables"
-        " WHERE table_schema = %s ORDER BY 1",
-        [schema],
-    )
-    rows = [row for row in rows if selection.table(schema, str(row[0]))]
-    views = [str(row[0]) for row in rows if row[1] == "VIEW"]
-    # A view is broken if the server lists no columns for it.
-    sql = "SELECT DISTINCT table_name FROM information_schema.columns WHERE table_schema = %s"
-    valid_views = {str(row[0]) for row in query(connection, sql, [schema])} if views else set()
-    routines = _names(connection, schema, "routine_name, routine_type", "routines", "routine_schema", "1")
-    return SchemaInfo(
-        name=schema,
-        tables=_tables(connection, schema, [row for row in rows if row[1] == "BASE TABLE"], column_cache),
-        views=[view for view in views if view in valid_views],
-        broken_views=[view for view in views if view not in valid_views],
-        events=[row[0] for row in _names(connection, schema, "event_name", "events", "event_schema", "1")],
-        functions=[name for name, kind in routines if kind == "FUNCTION"],
-        procedures=[name for name, kind in routines if kind == "PROCEDURE"],
-        libraries=read_libraries(connection, schema),
-    )
+def _schemas(
+    connection: Connection, schemas: Sequence[str], selection: Selection, column_cache: dict[Column, Column]
+) -> list[SchemaInfo]:
+    listed = _by_schema(connection, schemas, "table_name, table_type, engine, table_rows, avg_row_length", "tables")
+    rows = [(schema, *row) for schema in schemas for row in listed[schema] if selection.table(schema, str(row[0]))]
+    tables: dict[str, list[TableInfo]] = defaultdict(list)
+    for batch in batched((row for row in rows if row[2] == "BASE TABLE"), TABLES_PER_QUERY, strict=False):
+        facts = _TableFacts(connection, [(row[0], str(row[1])) for row in batch])
+        for row in batch:
+            tables[row[0]].append(facts.table(row, column_cache))
+    views: dict[str, list[str]] = defaultdict(list)
+    for schema, name, *_ in (row for row in rows if row[2] == "VIEW"):
+        views[schema].append(str(name))
+    with_columns = _by_schema(connection, list(views), "table_name", "columns")
+    events = _by_schema(connection, schemas, "event_name", "events", "event_schema")
+    routines = _by_schema(connection, schemas, "routine_name, routine_type", "routines", "routine_schema")
+    libraries = _libraries(connection, schemas)
+
+    def describe(schema: str) -> SchemaInfo:
+        valid_views = {str(name) for (name,) in with_columns[schema]}  # The server lists no columns for a broken one.
+        return SchemaInfo(
+            name=schema,
+            tables=tables[schema],
+            views=[view for view in views[schema] if view in valid_views],
+            broken_views=[view for view in views[schema] if view not in valid_views],
+            events=[str(name) for (name,) in events[schema]],
+            functions=[str(name) for name, kind in routines[schema] if kind == "FUNCTION"],
+            procedures=[str(name) for name, kind in routines[schema] if kind == "PROCEDURE"],
+            libraries=libraries.get(schema, []),
+        )
+
+    return list(map(describe, schemas))
 
 
 def read_libraries(connection: Connection, schema: str) -> list[str]:
     """Return the names of a schema's stored libraries, such as JavaScript ones. They require MySQL 9.2 or later."""
+    return [name for names in _libraries(connection, [schema]).values() for name in names]
+
+
+def _libraries(connection: Connection, schemas: Sequence[str]) -> dict[str, list[str]]:
     exists_sql = "SELECT 1 FROM information_schema.tables WHERE table_schema = 'information_schema' AND table_name = %s"
     if not query(connection, exists_sql, ["LIBRARIES"]):
-        return []
-    return [row[0] for row in _names(connection, schema, "library_name", "libraries", "library_schema", "1")]
+        return {}
+    libraries = _by_schema(connection, schemas, "library_name", "libraries", "library_schema")
+    return {schema: [str(name) for (name,) in rows] for schema, rows in libraries.items()}
 
 
-def _names(
-    connection: Connection, schema: str, columns: str, table: str, where: str, order: str
-) -> list[tuple[str, ...]]:
-    """Select columns from an information_schema table for one schema."""
-    sql = f"SELECT {columns} FROM information_schema.{table} WHERE {where} = %s ORDER BY {order}"
-    return [tuple(str(value) for value in row) for row in query(connection, sql, [schema])]
+def _by_schema(
+    connection: Connection, schemas: Sequence[str], columns: str, view: str, schema_column: str = "table_schema"
+) -> dict[str, list[tuple[Any, ...]]]:
+    """Select distinct rows from an information_schema view for several schemas, in the order of the first column."""
+    rows: dict[str, list[tuple[Any, ...]]] = defaultdict(list)
+    sql = f"SELECT DISTINCT {schema_column}, {columns} FROM information_schema.{view}"
+    where = f"WHERE {schema_column} IN ({_placeholders(schemas)})"
+    for schema, *row in query(connection, f"{sql} {where} ORDER BY 2", schemas) if schemas else ():
+        rows[str(schema)].append(tuple(row))
+    return rows
 
 
-def _tables(
-    connection: Connection, schema: str, rows: list[tuple[Any, ...]], known: dict[Column, Column]
-) -> list[TableInfo]:
-    """Read the metadata of tables in batches.
-
-    Args:
-        rows: Name, type, engine, row count and row size of each table.
-        known: Cache of columns. Sharing identical columns saves memory if there are thousands of similar tables.
-    """
-    tables: list[TableInfo] = []
-    for start in range(0, len(rows), TABLES_PER_QUERY):
-        batch = rows[start : start + TABLES_PER_QUERY]
-        facts = _TableFacts(connection, schema, [str(row[0]) for row in batch])
-        tables += [facts.table(row, known) for row in batch]
-    return tables
+def _placeholders(values: Collection[str]) -> str:
+    return ", ".join(["%s"] * len(values))
 
 
 class _TableFacts:
-    """The information_schema rows for a batch of tables in one schema."""
+    """The information_schema rows for a batch of tables, each given as (schema, table)."""
 
-    def __init__(self, connection: Connection, schema: str, tables: list[str]) -> None:
-        self.schema = schema
+    def __init__(self, connection: Connection, tables: list[tuple[str, str]]) -> None:
+        schemas, names = {schema for schema, _ in tables}, {name for _, name in tables}
 
         def read(columns: str, source: str, order: str, owner: str = "table_name", where: str = "") -> _RowsByTable:
-            rows: _RowsByTable = {table: [] for table in tables}
+            rows: _RowsByTable = defaultdict(list)
             schema_column = "event_object_schema" if owner == "event_object_table" else "table_schema"
-            names = ", ".join(["%s"] * len(tables))
             sql = (
-                f"SELECT {owner}, {columns} FROM information_schema.{source}"
-                f" WHERE {schema_column} = %s AND {owner} IN ({names})"
+                f"SELECT {schema_column}, {owner}, {columns} FROM information_schema.{source}"
+                f" WHERE {schema_column} IN ({_placeholders(schemas)}) AND {owner} IN ({_placeholders(names)})"
             )
-            for table, *row in query(connection, f"{sql}{where} ORDER BY {order}", [schema, *tables]):
-                rows[str(table)].append(tuple(row))
+            for schema, table, *row in query(connection, f"{sql}{where} ORDER BY {order}", [*schemas, *names]):
+                rows[str(schema), str(table)].append(tuple(row))
             return rows
 
         self._columns = read(COLUMN_PARTS, "columns", "ordinal_position")
@@ -261,8 +267,14 @@ class _TableFacts:
         self._triggers = read("trigger_name", "triggers", order, owner="event_object_table")
 
     def table(self, row: tuple[Any, ...], known: dict[Column, Column]) -> TableInfo:
-        """Build a `TableInfo` from a table's row in `information_schema.tables` and its prefetched metadata."""
-        name = str(row[0])
+        """Build a `TableInfo` from the prefetched metadata.
+
+        Args:
+            row: The table's schema, name, type, engine, row count and row size.
+            known: Cache of columns. Sharing identical columns saves memory if there are thousands of similar tables.
+        """
+        schema, table, _, engine, rows, row_bytes = row
+        name = schema, str(table)
         columns = [known.setdefault(column, column) for column in parse_columns(self._columns[name])]
         indexes = self._indexes[name]
         # A unique index cannot serve as the primary key if it has a nullable column, a prefix or a functional key part.
@@ -271,11 +283,11 @@ class _TableFacts:
         prefixed = {str(index) for index, _, _, part, _ in indexes if part and index != "PRIMARY"}
         primary = [(column, part, direction) for index, column, _, part, direction in indexes if index == "PRIMARY"]
         return TableInfo(
-            schema=self.schema,
-            name=name,
-            engine=str(row[2]),
-            rows=int(row[3] or 0),
-            row_bytes=int(row[4] or 0),
+            schema=schema,
+            name=str(table),
+            engine=str(engine),
+            rows=int(rows or 0),
+            row_bytes=int(row_bytes or 0),
             columns=columns,
             key=[str(column) for column, _, _ in primary],
             read_order=primary_key_of(primary, columns),

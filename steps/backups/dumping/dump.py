@@ -31,7 +31,7 @@ from steps.backups.dump_format.server_schema import (
 from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.dump_format.stored_columns import read_time_zone
 from steps.backups.dumping.snapshot import Snapshot
-from steps.backups.dumping.table_versions import read_table_versions
+from steps.backups.dumping.table_versions import TableVersions
 from steps.backups.dumping.workers import Reader, ReaderStopped, TableTask, TaskQueue
 from steps.backups.dumping.writer import BackupWriter
 from steps.backups.encryption import Cipher, Keyring
@@ -216,8 +216,10 @@ def _write_all(
 ) -> list[str]:
     """Write all files but the last two, and return the objects that the dump does not hold exactly."""
     work = TaskQueue(_tasks(catalog, names, options.exact_json))
-    tables = [(schema.name, table.name) for schema in catalog for table in schema.tables]
-    versions = read_table_versions(snapshot.control, tables) if options.allow_ddl else None
+    versions = TableVersions() if options.allow_ddl else None
+    blocks_ddl = snapshot.has_changed is None
+    if versions and not blocks_ddl:
+        versions.record(snapshot.control, work.unfinished_tables)
     readers = [
         Reader(connection, work, writer, bytes_per_chunk, options.pace, options.pod, versions)
         for connection in snapshot.readers
@@ -226,7 +228,9 @@ def _write_all(
         running = [pool.submit(reader.run) for reader in readers]
         try:
             inexact = _write_definitions(writer.put, snapshot, options, catalog, names)
-            if options.allow_ddl:
+            if versions:
+                if blocks_ddl:
+                    versions.record(snapshot.control, work.unfinished_tables)
                 snapshot.unlock()
             # Check the connection regularly, so that losing it fails the backup at once instead of hours later.
             while wait(running, LOCK_CHECK_SECONDS).not_done:

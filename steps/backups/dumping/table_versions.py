@@ -43,7 +43,7 @@ def read_storage(connection: Connection, tables: Iterable[Table]) -> dict[Table,
     }
 
 
-def read_table_versions(connection: Connection, tables: Iterable[Table]) -> Versions:
+def _read_versions(connection: Connection, tables: Iterable[Table]) -> Versions:
     """Return the current column definitions and storage of each table."""
     return {table: (_columns(connection, table), ids) for table, ids in read_storage(connection, tables).items()}
 
@@ -61,13 +61,31 @@ def table_changed(table: Table) -> SnapshotLost:
     return SnapshotLost(f"DDL changed {'.'.join(table)} before the backup had read it. Run the backup again.")
 
 
+class TableVersions:
+    """The versions of the tables that are read after DDL is allowed again. The other tables need no check."""
+
+    def __init__(self) -> None:
+        self._recorded: Versions = {}
+
+    def record(self, connection: Connection, tables: Iterable[Table]) -> None:
+        """Call this before DDL is allowed, with all tables that have not been read completely."""
+        self._recorded = _read_versions(connection, tables)
+
+    def check(self, connection: Connection, tables: set[Table]) -> None:
+        """Raise SnapshotLost if DDL has changed one of the tables."""
+        if exposed := tables & self._recorded.keys():
+            for table, version in _read_versions(connection, exposed).items():
+                if version != self._recorded[table]:
+                    raise table_changed(table)
+
+
 class TableLocks:
     """Releases the metadata locks of one reader, after checking that it read the tables that the snapshot had.
 
     The locks prevent DDL between a read and its check, so DDL on a table that was read completely does no harm.
     """
 
-    def __init__(self, connection: Connection, versions: Versions) -> None:
+    def __init__(self, connection: Connection, versions: TableVersions) -> None:
         self._connection, self._versions = connection, versions
         self._held: set[Table] = set()
         self._next_check = 0.0
@@ -82,9 +100,7 @@ class TableLocks:
         started = time.monotonic()
         if not self._held or (only_if_due and started < self._next_check):
             return
-        for table, version in read_table_versions(self._connection, self._held).items():
-            if version != self._versions[table]:
-                raise table_changed(table)
+        self._versions.check(self._connection, self._held)
         query(self._connection, "ROLLBACK TO SAVEPOINT unlocked")
         self._held.clear()
         self._next_check = started + (1 + READ_TO_CHECK_RATIO) * (time.monotonic() - started)

@@ -1,6 +1,7 @@
 """The reader threads of a backup and their task queue, which serves the largest tables and chunks first."""
 
 import heapq
+from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from itertools import count
@@ -15,7 +16,7 @@ from steps.backups.dump_format.result_set import Block
 from steps.backups.dump_format.row_reader import TableSource, read_rows
 from steps.backups.dumping.json_screen import JsonScreen
 from steps.backups.dumping.split_table import can_split, is_counted, split_table
-from steps.backups.dumping.table_versions import TableLocks, Versions, table_changed
+from steps.backups.dumping.table_versions import Table, TableLocks, TableVersions, table_changed
 from steps.backups.dumping.writer import BackupWriter
 from steps.clients.mysql.connection import Connection, refuses_statement, translate_error
 from steps.core.errors import StepError
@@ -70,6 +71,7 @@ class TaskQueue:
         self._sequence = count()
         self._pending: list[tuple[int, int, Task]] = []
         self._splitting = 0
+        self._open_tasks = Counter[Table]()
         self._changed = Condition()
         self.stopped = False
         for task in tasks:
@@ -79,8 +81,18 @@ class TaskQueue:
     def is_empty(self) -> bool:
         return not self._pending
 
+    @property
+    def unfinished_tables(self) -> list[Table]:
+        with self._changed:
+            return list(+self._open_tasks)
+
+    def finish(self, task: Task) -> None:
+        with self._changed:
+            self._open_tasks[task.source.schema, task.source.table] -= 1
+
     def add(self, task: Task) -> None:
         with self._changed:
+            self._open_tasks[task.source.schema, task.source.table] += 1
             heapq.heappush(self._pending, (-task.weight, next(self._sequence), task))
             self._changed.notify()
 
@@ -130,7 +142,7 @@ class Reader:
         bytes_per_chunk: int,
         pace: Callable[[int], None],
         where: str,
-        versions: Versions | None = None,
+        versions: TableVersions | None = None,
     ) -> None:
         self.connection, self.work, self.writer = connection, work, writer
         self.bytes_per_chunk, self.pace, self.where = bytes_per_chunk, pace, where
@@ -150,6 +162,7 @@ class Reader:
                     self._process_beside_ddl(task, self._locks)
                 else:
                     self._process(task)
+                self.work.finish(task)
             if self._locks and not self.work.stopped:
                 self._locks.release()
         except mysql.connector.Error as error:

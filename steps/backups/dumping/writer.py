@@ -55,7 +55,7 @@ class BackupWriter:
     ) -> None:
         self.bucket, self.prefix, self.files = bucket, prefix, dict[str, File]()
         self.cipher = cipher
-        self._advance, self._ending = advance, False
+        self.advance, self._ending = advance, False
         self._marker = ""
         self._lock = threading.Lock()
         self._queue: SmallFiles | None = None
@@ -225,10 +225,6 @@ class BackupWriter:
         self.unmark()
         log("files-removed", prefix=self.prefix, files=count)
 
-    def count(self, rows: int) -> None:
-        with self._lock:
-            self._advance(rows)
-
     def _record(self, name: str, file: File) -> None:
         with self._lock:
             self.files[name] = file
@@ -272,7 +268,7 @@ class _ChunkStream:
         self._row_hash.update(block.data)
         self.index.add(block.data)
         self.rows += block.rows
-        self.writer.count(block.rows)
+        self.writer.advance(block.rows)
 
     def finish(self, chunk: Chunk) -> None:
         """Complete the upload under the file name of `chunk`, and write the chunk's ``.idx`` file."""

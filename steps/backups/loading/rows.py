@@ -5,8 +5,7 @@ The load recomputes stored generated columns. To get the original values, it mus
 """
 
 import re
-import threading
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
@@ -191,7 +190,8 @@ def load_rows(
     # Start with the largest chunks, so that all connections finish at about the same time.
     todo.sort(key=lambda chunk: chunk.data_bytes, reverse=True)
     log("rows-load-started", chunks=len(todo), of=len(plan.chunks), connections=parallel)
-    bar = _SharedProgress(plan, unfinished)
+    bar = Progress("rows", plan.data_bytes, "bytes")
+    bar.done = sum(unfinished.get(chunk.file, chunk.data_bytes) for chunk in plan.chunks)
 
     def advance(size: int) -> None:
         bar.advance(size)
@@ -223,20 +223,6 @@ def _mark_damaged(target: Target, restore: Restore, chunk: ChunkFile) -> None:
         if state.unfinished_chunks(connection, restore).get(chunk.file):
             staged = restore.phase in REPLACE_PHASES
             state.enter_phase(connection, restore, DISCARDING if staged else DAMAGED)
-
-
-class _SharedProgress:
-    """A progress bar shared between threads."""
-
-    def __init__(self, plan: RestorePlan, left: Mapping[str, int]) -> None:
-        self._bar = Progress("rows", plan.data_bytes, "bytes")
-        self._bar.done = sum(left.get(chunk.file, chunk.data_bytes) for chunk in plan.chunks)
-        self._lock = threading.Lock()
-        self.finish = self._bar.finish
-
-    def advance(self, size: int) -> None:
-        with self._lock:
-            self._bar.advance(size)
 
 
 def load_chunk(
