@@ -11,7 +11,7 @@ The order of a table's indexes is preserved, because the optimizer picks the fir
 """
 
 import re
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field, replace
 from functools import cache
 
@@ -91,6 +91,14 @@ def split_definition(sql: str, referenced: Collection[str] = ()) -> SplitDefinit
     )
 
 
+def parents_of(table: TablePlan) -> Iterator[tuple[tuple[str, str], str]]:
+    """Yield the parent table of each foreign key, with the quoted name of its first column."""
+    for line in (create_table(table.ddl) or "").split("\n"):
+        if found := _FOREIGN.match(line):
+            schema = unquoted(found.group(3)) if found.group(3) else table.meta.schema
+            yield (schema, unquoted(found.group(4))), found.group(5)
+
+
 class DeferredIndexes:
     """Decides which indexes to defer, that is, to add only after a table's rows are loaded."""
 
@@ -98,10 +106,8 @@ class DeferredIndexes:
         self._referenced: dict[tuple[str, str], set[str]] = {}
         self._smallest, self._sort_room = smallest, cache(sort_room)
         for table in plan.tables:
-            for line in (create_table(table.ddl) or "").split("\n"):
-                if found := _FOREIGN.match(line):
-                    schema = unquoted(found.group(3)) if found.group(3) else table.meta.schema
-                    self._referenced.setdefault((schema, unquoted(found.group(4))), set()).add(found.group(5))
+            for parent, column in parents_of(table):
+                self._referenced.setdefault(parent, set()).add(column)
 
     def of(self, table: TablePlan) -> SplitDefinition:
         sql = create_table(table.ddl) or ""

@@ -1,32 +1,23 @@
-"""Creates the schemas, tables, views, routines, triggers, events and accounts of a dump."""
+"""Creates the views, routines, triggers, events and accounts of a dump."""
 
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 from itertools import pairwise
 
 lazy import mysql.connector
 lazy from mysql.connector import errorcode
 
-from steps.backups.dump_format.ddl_reader import CREATE_SCHEMA, Statement, statements
+from steps.backups.dump_format.ddl_reader import Statement, statements
 from steps.backups.dump_format.metadata import NEVER_RESTORED, RestorePlan, SchemaPlan, ViewPlan
-from steps.backups.loading.adapt import (
-    for_target,
-    needs_innodb,
-    needs_own_key,
-    with_invisible_key,
-    with_reads_sql_data,
-    without_version_comment,
-)
+from steps.backups.loading.adapt import with_reads_sql_data, without_version_comment
 from steps.backups.loading.grants import needs_partial_revokes
-from steps.backups.loading.indexes import DeferredIndexes
 from steps.backups.loading.missing import MissingObjects
 from steps.backups.loading.rows import SQL_MODE
 from steps.clients.mysql.connection import Connection, query, quoted, refuses_statement, translate_error, unquoted
 from steps.cluster.state.operator.accounts import is_internal
 from steps.cluster.state.restores.scope import ExistingObjects, is_displaced_schema
 from steps.core.errors import StepError, Temporary
-from steps.core.log import Progress, log
+from steps.core.log import log
 
 VIEW_SQL_MODE = f"{SQL_MODE},STRICT_TRANS_TABLES"
 """The SQL mode for creating views.
@@ -36,37 +27,6 @@ the default, strict mode, is assumed.
 """
 
 _NAME = re.compile(r"'((?:[^'\\]|''|\\.)*)'@'((?:[^'\\]|''|\\.)*)'")
-
-
-def create_tables(
-    connection: Connection, plan: RestorePlan, indexes: DeferredIndexes, missing: MissingObjects, *, invisible_key: bool
-) -> None:
-    """Create the schemas and empty tables that do not exist yet.
-
-    Args:
-        connection: A session from `Target.session`.
-        indexes: The indexes to omit until the rows are loaded.
-        missing: Records the tables that the server rejects.
-        invisible_key: Add an invisible primary key to tables without a key.
-    """
-    run_statements(connection, "@.sql", statements(plan.before))
-    bar = Progress("tables", len(plan.tables), "tables")
-    for schema in plan.schemas:
-        run_statements(connection, schema.name, (s for s in statements(schema.ddl) if CREATE_SCHEMA.match(s.sql)))
-        query(connection, f"USE {quoted(schema.name)}")
-        for table in schema.tables:
-            own_key = invisible_key and needs_own_key(table)
-            generate = invisible_key and not own_key and not table.shape.has_key
-            query(connection, f"SET SESSION sql_generate_invisible_primary_key={int(generate)}")
-            if needs_innodb(table):
-                log("table-converted", table=table.name, engine=table.shape.engine)
-            todo = [replace(statement, sql=for_target(table, statement.sql)) for statement in indexes.without(table)]
-            if own_key:
-                todo = [replace(statement, sql=with_invisible_key(statement.sql)) for statement in todo]
-            run_statements(connection, table.name, todo, missing, ("table", table.name))
-            bar.advance(1)
-        query(connection, "SET SESSION sql_generate_invisible_primary_key=0")
-    bar.finish()
 
 
 def create_objects(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:

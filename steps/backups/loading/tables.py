@@ -11,6 +11,7 @@ from steps.backups.dump_format.source import Source
 from steps.backups.loading import indexes as load_indexes
 from steps.backups.loading import objects
 from steps.backups.loading import state as restore_state
+from steps.backups.loading.empty_tables import TABLES_PER_CONNECTION, create_tables
 from steps.backups.loading.indexes import ALTER_TIMEOUT_SECONDS
 from steps.backups.loading.missing import (
     MOST_NAMES,
@@ -31,8 +32,8 @@ from steps.core.log import log
 from steps.core.text import join_names
 from steps.core.threads import map_in_threads
 
-ROWS_PER_CONNECTION, TABLES_PER_CONNECTION = 50_000, 20
-"""Amounts of work that justify one more connection for counting rows."""
+ROWS_PER_CONNECTION = 50_000
+"""Number of rows that justifies one more connection for counting them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,8 +71,8 @@ def load_tables(
     if target.others:
         target = replace(target, is_strict=has_strict_secondary(target))
     if state.phase == tables_phase:
+        create_tables(target, plan, indexes, missing, invisible_key=state.invisible_key, parallel=parallel)
         with target.session() as worker:
-            objects.create_tables(worker, plan, indexes, missing, invisible_key=state.invisible_key)
             objects.create_accounts(worker, plan, state.accounts or [], missing)
         restore_state.enter_phase(connection, state, rows_phase)
     if target.appliers and state.phase != next_phase:
