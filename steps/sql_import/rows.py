@@ -7,7 +7,7 @@ Nothing else runs beside statements that depend on other tables.
 
 import re
 from collections import Counter, deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from itertools import cycle
@@ -48,12 +48,15 @@ class _Table:
 class RowLoader:
     """Groups INSERT statements into transactions and runs them in the background. Call `close` in any case.
 
+    Args:
+        wait_for_table: Returns when a table has been created.
+
     Attributes:
         warnings: The number of warnings for each table, such as for a truncated value.
     """
 
-    def __init__(self, sessions: Sequence[StagingSession]) -> None:
-        self._sessions = sessions
+    def __init__(self, sessions: Sequence[StagingSession], wait_for_table: Callable[[Name], None]) -> None:
+        self._sessions, self._wait_for_table = sessions, wait_for_table
         self._threads = [ThreadPoolExecutor(1) for _ in sessions]
         self._turns = cycle(range(len(sessions)))
         self._tables: dict[Name, _Table] = {}
@@ -114,6 +117,7 @@ class RowLoader:
     def _insert(self, number: int, batch: list[Rows], spread: bool) -> bool:
         """Run one transaction, and return whether it generated an AUTO_INCREMENT value."""
         session = self._sessions[number]
+        self._wait_for_table(batch[0].name)
         for attempts_left in reversed(range(ATTEMPTS)):
             query(session.connection, "DO LAST_INSERT_ID(0)")
             try:

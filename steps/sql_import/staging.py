@@ -1,7 +1,7 @@
 """The second pass over a SQL file, which fills the staging schemas."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import ExitStack, closing
 
 lazy import mysql.connector
@@ -16,53 +16,103 @@ from steps.clients.mysql.tokens import Name
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import Restore
 from steps.core.log import log
-from steps.sql_import.reading.model import Action, Create, Drop, FileContents, Rows
+from steps.sql_import.reading.model import Action, Create, Drop, FileContents, OrderedRows, Rows
 from steps.sql_import.rows import RowLoader
 from steps.sql_import.staged_objects import save_definitions
 from steps.sql_import.statements import StagingSession, confined, redirected
+from steps.sql_import.tables import MAX_QUEUED, TableCreator
 
 
-def stage(target: Target, state: Restore, found: FileContents, todo: Iterable[Action], parallel: int) -> Counter[Name]:  # noqa: C901
+def stage(target: Target, state: Restore, found: FileContents, todo: Iterable[Action], parallel: int) -> Counter[Name]:
     """Create the tables, rows and stored programs in the staging schemas, and return the warnings for each table."""
     names = TemporaryNames(state)
     with target.session() as connection:
         existing = read_existing_objects(connection).schemas & names.schemas.keys()
         for live, staging in names.schemas.items():
             query(connection, _create_schema(connection, live if live in existing else "", staging))
-    programs: list[Action] = []
     with confined(target, names) as limited, ExitStack() as stack:
-        tables, *others = (
-            StagingSession(stack.enter_context(limited.session(ALTER_TIMEOUT_SECONDS)), names.schemas)
-            for _ in range(parallel + 1)
-        )
-        if target.others:  # A secondary leaves the group if a table is valid only without strict mode.
-            query(tables.connection, "SET innodb_strict_mode = DEFAULT")
-        alters = stack.enter_context(limited.session(ALTER_TIMEOUT_SECONDS))
-        # A foreign key that is checked must exist during the load, and so must the indexes that it uses.
-        indexes = RemovedIndexes(alters, names.schemas, {} if found.checks_keys else found.row_bytes)
-        loader = stack.enter_context(closing(RowLoader(others)))
+        stager = _Stager(limited, names, found, existing, parallel, stack)
         for action in todo:
             target.check_appliers()
-            if isinstance(action, Rows):
-                indexes.remove(action.name)
-                loader.add(action)
-            elif action.kind == "table":
-                if indexes.pending or not isinstance(action, Create):
-                    loader.drain()
-                    indexes.add_back()
-                tables.run(action)
-            elif action.kind != "schema":
-                programs.append(action)
-            elif action.name.schema not in existing:
-                # An existing schema keeps its options, because other tables depend on them.
-                _set_schema_options(tables, action, names)
-                if not isinstance(action, Create):
-                    programs.append(action)  # A stored program keeps the collation that its schema has at its creation.
-        loader.drain()
-        indexes.add_back()
+            stager.run(action)
+        stager.finish_queued()
+    _create_programs(target, state, found, stager.programs)
+    return stager.loader.warnings
+
+
+class _Stager:
+    """Creates the schemas' tables and rows, and collects the other statements in `programs`.
+
+    Args:
+        existing: The schemas of the file that the cluster has.
+        stack: Closes the connections and the threads.
+    """
+
+    def __init__(
+        self,
+        target: Target,
+        names: TemporaryNames,
+        found: FileContents,
+        existing: Collection[str],
+        parallel: int,
+        stack: ExitStack,
+    ) -> None:
+        def connect() -> StagingSession:
+            return StagingSession(stack.enter_context(target.session(ALTER_TIMEOUT_SECONDS)), names.schemas)
+
+        self._names, self._existing = names, existing
+        self.programs: list[Action] = []
+        # Creating a table locks the parents of its foreign keys, so linked schemas could deadlock.
+        creators = [connect() for _ in range(1 if found.links_schemas else min(parallel, len(names.schemas)))]
+        self._definitions = connect()
+        if target.others:  # A secondary leaves the group if a table is valid only without strict mode.
+            for session in (self._definitions, *creators):
+                query(session.connection, "SET innodb_strict_mode = DEFAULT")
+        # A foreign key that is checked must exist during the load, and so must the indexes that it uses.
+        row_bytes = {} if found.checks_keys else found.row_bytes
+        self._indexes = RemovedIndexes(connect().connection, names.schemas, row_bytes)
+        loaders = [connect() for _ in range(parallel)]
+        self._creator = stack.enter_context(closing(TableCreator(creators)))
+        self.loader = stack.enter_context(closing(RowLoader(loaders, self._creator.wait_for)))
+
+    def run(self, action: Action) -> None:
+        if isinstance(action, Rows):
+            self._insert(action)
+        elif action.kind == "table":
+            self._define_table(action)
+        elif action.kind != "schema":
+            self.programs.append(action)
+        elif action.name.schema not in self._existing:  # An existing one keeps its options for its other tables.
+            if self._creator.has_tables_in(action.name.schema):
+                self._creator.wait()
+            if not isinstance(action, Create):
+                self.programs.append(action)  # A stored program keeps the collation that its schema has at creation.
+            _set_schema_options(self._definitions, action, self._names)
+
+    def finish_queued(self) -> None:
+        self._creator.wait()
+        self.loader.drain()
+        self._indexes.add_back()
+
+    def _insert(self, rows: Rows) -> None:
+        needs_all_tables = isinstance(rows, OrderedRows) or rows.name in self._indexes.large
+        self._creator.wait(0 if needs_all_tables else MAX_QUEUED)
+        self._indexes.remove(rows.name)
+        self.loader.add(rows)
+
+    def _define_table(self, action: Action) -> None:
+        if self._indexes.pending or not isinstance(action, Create):
+            self.finish_queued()
+        if isinstance(action, Create):
+            self._creator.add(action)
+        else:
+            self._definitions.run(action)
+
+
+def _create_programs(target: Target, state: Restore, found: FileContents, programs: Iterable[Action]) -> None:
     views: dict[tuple[str, str], str] = {}
     with target.session() as connection, target.session() as creating:
-        session = StagingSession(creating, names.schemas)
+        session = StagingSession(creating, TemporaryNames(state).schemas)
         for action in programs:
             if action.kind == "view" and isinstance(action, Drop):
                 del views[action.name]
@@ -72,7 +122,6 @@ def stage(target: Target, state: Restore, found: FileContents, todo: Iterable[Ac
                 session.run(action)
     with target.session() as connection:
         save_definitions(connection, state, views, found.enabled_events)
-    return loader.warnings
 
 
 def _create_schema(connection: Connection, like: str, name: str) -> str:
@@ -113,14 +162,14 @@ class RemovedIndexes:
 
     def __init__(self, connection: Connection, staging: Mapping[str, str], row_bytes: Mapping[Name, int]) -> None:
         self._connection, self._staging = connection, staging
-        self._large = {name for name, size in row_bytes.items() if MIN_BYTES <= size <= MAX_BYTES}
+        self.large = {name for name, size in row_bytes.items() if MIN_BYTES <= size <= MAX_BYTES}
         self.pending: list[str] = []
 
     def remove(self, name: Name) -> None:
         """Remove a table's indexes, if it is large and this is the first call for it."""
-        if name not in self._large:
+        if name not in self.large:
             return
-        self._large.remove(name)
+        self.large.remove(name)
         table = Name(self._staging[name.schema], name.table).sql
         parts = split_definition(str(query(self._connection, f"SHOW CREATE TABLE {table}")[0][1]))
         drops = [*(f"DROP FOREIGN KEY {key}" for key in parts.foreign), *(f"DROP KEY {key}" for key in parts.keys)]

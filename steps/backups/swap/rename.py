@@ -4,9 +4,9 @@ MySQL cannot move a table that has triggers to another schema. A new table with 
 live schema under a temporary name before the swap. An old table with triggers is moved out after the swap. All other
 tables move directly between schemas.
 
-All of this happens under LOCK TABLES, so clients normally see no intermediate state. However, the locks are lost if the
-session ends. Each step therefore leaves the live tables usable, and starts from the current state of the schemas so
-that a repeated run can continue.
+If a live table is involved, all of this happens under LOCK TABLES, so clients normally see no intermediate state.
+However, the locks are lost if the session ends. Each step therefore leaves the live tables usable, and starts from the
+current state of the schemas so that a repeated run can continue.
 """
 
 from collections import defaultdict
@@ -88,7 +88,13 @@ class Swap:
                     orphaned = [key for key in keys if key.parent not in catalog.tables]
                     self._add_missing_keys(connection, staged, orphaned, catalog)
         self._create_schemas(connection)
-        lock_tables(connection, self._to_lock(catalog))
+        to_lock = self._to_lock(catalog)
+        if guard is None and self._swapped not in catalog.tables and all(map(self._is_private, to_lock)):
+            # No client can use these tables yet, and LOCK TABLES makes a RENAME of many tables much slower.
+            self._prepare(connection, catalog, ())
+            self._rename(connection, self._read(connection))
+            return
+        lock_tables(connection, to_lock)
         locked = self._read(connection)
         if replace(locked, schemas=catalog.schemas) != catalog:
             # Start over, because DDL that ran before the lock was granted may have changed the table definitions.
@@ -114,6 +120,10 @@ class Swap:
 
     def _is_temporary(self, table: Name) -> bool:
         return table[1].startswith(self._names.prefix)
+
+    def _is_private(self, table: Name) -> bool:
+        """Return whether a table is staged or temporary. All names of staging schemas have the same prefix."""
+        return self._is_temporary(table) or table[0].startswith(self._names.prefix)
 
     def _is_old(self, table: Name) -> bool:
         """Return whether the swap replaces this existing table."""

@@ -268,6 +268,7 @@ class Interpreter:
         if not are_staged and text.words.count("REFERENCES") > len(named_keys):
             raise NotPlain("a foreign key without a name refers to a table that its schema does not have yet")
         self._parents |= parents
+        self.survey.links_schemas |= any(each.schema != name.schema for each in parents)
         options = text.cursor.rest()
         if options.skip_to("ENGINE") and options.peek(options.peek().word == "=").value.upper() != "INNODB":
             self.survey.converted.add(name)

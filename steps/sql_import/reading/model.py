@@ -186,6 +186,7 @@ class FileContents:
         refusals: Reasons such as "line 7: ...", for `Refused.because`. The file can be imported if there are none.
         row_bytes: The size of the INSERT statements for each table.
         checks_keys: Whether any rows are inserted with foreign key checks.
+        links_schemas: Whether a foreign key refers to a table in another schema.
         keyless: The numbers of the CREATE TABLE statements that get an invisible primary key.
         qualifiers: The names before a period in views and stored programs, in lowercase. Each could be a schema.
         script: The line and the reason why the file is not a plain dump, or an empty string.
@@ -204,6 +205,7 @@ class FileContents:
     statements: int = 0
     row_bytes: Counter[Name] = field(default_factory=Counter)
     checks_keys: bool = False
+    links_schemas: bool = False
     keyless: set[int] = field(default_factory=set)
     line: int = 0
     """The line of the statement that is being read."""

@@ -39,6 +39,7 @@ def sql(group):
     with session(group[0].address, 3306, ROOT) as connection:
         yield lambda text: query(connection, text)
         schemas = [name for (name,) in query(connection, "SHOW DATABASES")]
+        query(connection, "SET foreign_key_checks = 0")
         for name in schemas:
             if name.startswith("shop"):
                 query(connection, f"DROP DATABASE {name}")
@@ -375,3 +376,47 @@ def test_bad_row_among_single_rows_fails_with_its_line(group, bucket, sql, bad):
     table = "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL);\n"
     with pytest.raises(StepError, match="rejected line 14 of the file"):
         import_text(bucket, group, single_rows(*(f"{number}, 0" for number in range(1, 10)), bad, table=table))
+
+
+def _tenants(count, parent="t0"):
+    return "SET foreign_key_checks = 0;\n" + "".join(
+        f"CREATE DATABASE shop{n}; USE shop{n};\n"
+        "CREATE TABLE t0 (id INT PRIMARY KEY);\n"
+        f"CREATE TABLE t1 (id INT PRIMARY KEY, CONSTRAINT up FOREIGN KEY (id) REFERENCES {parent} (id));\n"
+        f"INSERT INTO t0 VALUES ({n}); INSERT INTO t1 VALUES ({n});\n"
+        "CREATE TRIGGER doubled BEFORE INSERT ON t0 FOR EACH ROW SET NEW.id = 2 * NEW.id;\n"
+        for n in range(count)
+    )
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize(("parent", "connections"), [("t0", 4), ("shop0.t0", 1)])
+def test_schemas_get_their_tables_in_parallel_unless_they_are_linked(
+    group, bucket, sql, monkeypatch, parent, connections
+):
+    creators, run = set(), statements.StagingSession.run
+
+    def record(session, action):
+        if action.sql.startswith(b"CREATE TABLE"):
+            creators.add(session)
+        return run(session, action)
+
+    monkeypatch.setattr(statements.StagingSession, "run", record)
+
+    result = import_text(bucket, group, _tenants(6, parent))
+
+    assert (result.missing, result.needs, len(creators)) == ([], None, connections)
+    for n in range(6):
+        sql(f"INSERT INTO shop{n}.t0 VALUES (50)")
+        assert sql(f"SELECT id FROM shop{n}.t0 UNION ALL SELECT id FROM shop{n}.t1") == [(n,), (100,), (n,)]
+    assert sql("SELECT DISTINCT trigger_name FROM information_schema.triggers WHERE trigger_schema LIKE 'shop%'") == [
+        ("doubled",)
+    ]
+
+
+@pytest.mark.variation
+def test_rejected_table_without_rows_stops_the_import(group, bucket, sql):
+    broken = "CREATE TABLE wide (id INT PRIMARY KEY, c CHAR(300));\n"
+    with pytest.raises(StepError, match="line 17 .*wide"):
+        import_text(bucket, group, _tenants(3) + broken)
+    assert sql("SHOW DATABASES LIKE 'shop%'") == []
