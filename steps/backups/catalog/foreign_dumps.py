@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from steps.backups.dump_format.layout import DONE, INSTANCE
 from steps.backups.dump_format.manifest import MANIFEST
-from steps.backups.dump_format.source import S3Source
+from steps.backups.dump_format.source import S3Source, download_manifest
 from steps.clients.kube.api import Object
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import Connection, query
@@ -89,7 +89,7 @@ def find_foreign(kube: Kube, bucket: Bucket, backup: str) -> S3Source:
             f"{source.place} has no {INSTANCE}, so it is not a dump. Specify the folder that directly contains "
             "this file."
         )
-    if MANIFEST in files and "format" in _parse_object(dump_bucket.get(prefix + MANIFEST)):
+    if MANIFEST in files and "format" in _parse_object(download_manifest(dump_bucket, prefix)):
         return source
     if DONE not in files:
         raise StepError(

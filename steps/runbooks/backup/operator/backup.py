@@ -16,9 +16,10 @@ from steps.backups.documents import InvalidDump, dumps
 from steps.backups.dump_format.ddl_writer import account_literal
 from steps.backups.dump_format.layout import backup_prefix
 from steps.backups.dump_format.limits import with_second_password
-from steps.backups.dump_format.manifest import MANIFEST, Manifest
+from steps.backups.dump_format.manifest import Manifest
 from steps.backups.dump_format.needed_accounts import needed_accounts
 from steps.backups.dump_format.server_schema import Selection, read_accounts
+from steps.backups.dump_format.source import download_manifest
 from steps.backups.dump_format.source_settings import SourceSettings, read_settings
 from steps.backups.dumping.watchdog import SnapshotLost
 from steps.clients.kube.api import Object
@@ -284,7 +285,7 @@ def _create_s3_secret(kube: Kube, obj: Object, settings: Settings) -> None:
 def _read_manifest(bucket: Bucket, name: str) -> Manifest | None:
     """Return the backup's manifest if an interrupted attempt already wrote it, otherwise None."""
     try:
-        return Manifest.parse(bucket.get(backup_prefix(name) + MANIFEST))
+        return Manifest.parse(download_manifest(bucket, backup_prefix(name)))
     except ObjectNotFound:
         return None
 
