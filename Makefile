@@ -114,8 +114,7 @@ bench: setup ## Run each benchmark that starts its own servers, at a small size
 	python bench/page.py --small
 	python bench/restore.py --rows 20000 --rounds 1
 	python bench/import_sql.py --megabytes 5 --members 1
-	python bench/many_tables.py --tables 30
-	python bench/tenants.py --tenants 3 --rounds 1
+	python bench/commands.py --scale 1 --rounds 1
 	python bench/guest.py --seconds 2 --idle-seconds 1 --rows 1000 dump
 	python bench/switch.py busy --switches 1 --default-switches 1
 	python bench/sizing.py speed --megabytes 10 --seconds 2 --rounds 1

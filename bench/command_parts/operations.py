@@ -1,0 +1,33 @@
+"""The runbooks that no other tool has, once each, on three servers with 20,000 rows for each unit of scale."""
+
+from command_parts.stopwatch import Stopwatch
+
+CLUSTER = "shop"
+RUNS = (
+    ("create-database", {"database": "sales"}),
+    ("backup", {}),
+    ("verify-backup", {}),
+    ("compare-members", {}),
+    ("incident-report", {"wait_seconds": 0}),
+    ("end-sessions", {"account": "sales"}),
+    ("switch-primary", {}),
+    ("failover-drill", {"fault": "switchover"}),
+    ("set-topology", {"mode": "multi-primary"}),
+    ("set-topology", {"mode": "single-primary"}),
+    ("set-config", {"settings": "max_connections=200"}),
+    ("rotate-credentials", {}),
+    ("resize-storage", {"storage": "100Gi"}),
+    ("purge-binlogs", {"dry_run": "true"}),
+    ("repair-cluster", {}),
+    ("rolling-restart", {}),
+    ("scale-cluster", {"servers": 5}),
+)
+
+
+def measure(watch: Stopwatch, scale: int) -> None:
+    watch.submit("deploy-cluster", cluster=CLUSTER, servers=3, routers=1, drills="allowed", backups="off")
+    watch.submit("load-sample-data", cluster=CLUSTER, rows=20_000 * scale)
+    for runbook, parameters in RUNS:
+        run = watch.submit(runbook, cluster=CLUSTER, **parameters)
+        if "report" in run.outputs:
+            watch.tiphys("report", run.name, f"--out={watch.folder}", job="report")
