@@ -14,6 +14,8 @@ A new cluster has scheduled backups if there is a bucket, and forbids drills. Fo
 or `environment=production` and `memory`. That adds approvals and the binlog archive, and derives the buffer pool, the
 redo log and the caches from the memory. `dry-run` shows the InnoDBCluster without creating it.
 
+With `ttl`, a new cluster is temporary: it has no scheduled backups, and `reap` deletes it after that time.
+
 You can run it again at any time. Omitted counts keep the cluster's size. It never removes servers or Routers; use
 *Scale cluster* for that.
 

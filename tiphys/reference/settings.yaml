@@ -96,7 +96,7 @@
 - heading: "### tiphys-slots"
   config-map: tiphys-slots
   keys:
-    max-concurrent-verifications: The number of [slots](safety.md#locks) for `verify-backup`.
+    max-concurrent-verifications: The number of [slots](safety.md#locks) for `verify-backup` and `rehearse-migration`.
 
 - heading: "### tiphys-alerts"
   text: This optional ConfigMap controls what [alerts](alerts.md) start.
@@ -289,6 +289,10 @@
     tiphys.dev/unconfigured-ORDINAL: An annotation for an added or rebuilt server, until it has the members' settings.
     tiphys.dev/update-strategy: An annotation with the StatefulSet's original update strategy, during an upgrade.
     tiphys.dev/created-by: An annotation with the run whose restore created the cluster.
+    tiphys.dev/masked: An annotation with the ConfigMap whose rules have [masked](copies.md) the cluster's data.
+    tiphys.dev/temporary: An annotation with the UID of a cluster that was created with `ttl`.
+    tiphys.dev/expires: An annotation with the time after which `reap` deletes such a cluster.
+    tiphys.dev/deleting: A label on the volume claims of a cluster that `delete-cluster` has begun to delete.
     tiphys.dev/like: An annotation with the cluster whose spec was copied.
     tiphys.dev/succeeds: An annotation with the lost cluster that a restore has replaced with this one.
     tiphys.dev/restore: An annotation with the parameters of the restore that created the cluster, until it ends.

@@ -18,6 +18,9 @@ CREATED_BY_ANNOTATION = "tiphys.dev/created-by"
 If deploy-cluster runs later in the same workflow, it treats the existing cluster as new.
 """
 
+MASKED_ANNOTATION = "tiphys.dev/masked"
+"""Annotation that names the ConfigMap with whose rules the cluster's data was masked."""
+
 INTERNAL_LABEL = "tiphys.dev/internal"
 """Label that hides a template from users and from external callers."""
 TRIGGER_LABEL = "tiphys.dev/trigger"

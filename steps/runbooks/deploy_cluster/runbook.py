@@ -10,7 +10,7 @@ RUNBOOK = Declaration(
     # `mycnf` could disable authentication, and the other labels control approvals and backups.
     webhook=(
         *("cluster", "servers", "routers", "version", "storage", "timeout-seconds"),
-        *("cpu", "memory", "storage-class", "profile", "dry-run", "drills"),
+        *("cpu", "memory", "storage-class", "profile", "dry-run", "drills", "ttl"),
     ),
     # The step limits `drills` to new clusters by the run's trigger, and a delegate's run has none.
     not_delegated=("drills",),

@@ -35,7 +35,7 @@ def new_labels(cluster: ClusterHandle, request: ClusterRequest) -> dict[str, str
     decided = with_declared(cluster.kube, Cluster(metadata={"name": cluster.name, "labels": requested})).labels
     has_bucket = bool(os.environ.get("S3_BUCKET"))
     defaults = dict(DEFAULT_LABELS)
-    if has_bucket:
+    if has_bucket and not request.ttl:
         defaults[BACKUPS_LABEL] = "on"
     if is_production({ENVIRONMENT: decided.get(ENVIRONMENT, "")}):
         defaults |= _PRODUCTION_LABELS

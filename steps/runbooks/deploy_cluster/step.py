@@ -12,13 +12,15 @@ from steps.clients.kube.errors import Conflict
 from steps.clients.kube.metadata import Meta
 from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials
 from steps.cluster.model import options as shared
-from steps.cluster.model.client import Kube
+from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import CREATED_BY_ANNOTATION
 from steps.cluster.model.operator.data_volumes import class_in_spec
 from steps.cluster.model.operator.resources import spec_resources
 from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.policy.expiry import EXPIRES, TEMPORARY, check_ttl, set_expiry, ttl_option
+from steps.cluster.model.policy.production import is_production
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import gitops
 from steps.cluster.model.spec import options as spec_options
@@ -146,6 +148,7 @@ class DeployOptions(TargetOptions):
     storage_class: str | None = option_field(spec_options.storage_class)
     profile: str | None = option_field(spec_options.profile)
     dry_run: bool = option_field(shared.dry_run)
+    ttl: str | None = option_field(ttl_option)
 
     def request(self, existing: Cluster | None = None) -> ClusterRequest:
         """Return the requested cluster. An omitted count is that of `existing`, or else the default."""
@@ -199,6 +202,7 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
     old: OldVolumes | None = None
     ready: ClusterSnapshot | None = None
     address = ""
+    expiry = ""
 
     def __init__(self, options: DeployOptions) -> None:
         super().__init__(options)
@@ -241,6 +245,9 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             actions += [f"size of each server: {describe_size(planned)}"]
             actions += [f"reuse the data of PVC {claim}" for claim in leftover]
             actions += [f"ignore the data of PVC {claim}" for claim in unused]
+        if self.options.ttl:
+            self._check_ttl(self.options.ttl, existing, request, has_old_data=bool(earlier or leftover or unused))
+            actions += [f"let reap delete {cluster} without a backup in {self.options.ttl}"]
         # In a restore, the approved plan is that of the restore, which includes its new cluster.
         scope = () if self._is_part_of_restore else actions
         actions = [*actions, "wait until the cluster is ready, and test a write"]
@@ -257,6 +264,22 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         details = ["", _manifest(planned, kube.namespace)] if planned and self.dry_run else []
         return Plan(found=found, actions=actions, scope=scope, warnings=list(filter(None, warnings)), details=details)
 
+    def _check_ttl(self, ttl: str, existing: Cluster | None, request: ClusterRequest, *, has_old_data: bool) -> None:
+        if has_old_data:
+            raise Refused.because(
+                [f"{self.cluster} has the volumes of an earlier cluster, so it cannot expire: omit ttl"]
+            )
+        if existing:
+            labelled = Cluster(merge_specs(existing, {"metadata": {"labels": request.labels}}))
+            check_ttl(self.kube, labelled, ttl, is_new=_is_created_by_this_run(existing))
+
+    def _update_expiry(self) -> None:
+        if self.options.ttl:
+            self.expiry = set_expiry(self.kube, self.resource, self.options.ttl)
+        elif TEMPORARY in self.resource.annotations and is_production(self.resource.labels):
+            # Otherwise, the cluster would be deleted as soon as it lost the label.
+            self.kube.annotate(CLUSTERS, self.cluster, {TEMPORARY: None, EXPIRES: None})
+
     def apply(self, found: _Found) -> None:
         kube, cluster = self.kube, self.cluster
         servers, routers = found.request.servers, found.request.routers
@@ -264,6 +287,7 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
         git_change = gitops.announce(found.existing, found.patch.get("spec", {})) if found.existing else ""
         self.result = replace(self.result, change=change, git_change=git_change)
         # `resource` is first read here, because a new cluster did not exist before.
+        self._update_expiry()
         joining = JoiningServers(kube, self.resource, self.credentials, servers)
         self.old = joining.old
         startup = StartupWatch(kube, cluster)
@@ -330,7 +354,7 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             drills=drills_of(with_declared(self.kube, self.resource)),
             router_address=self.address if found.request.routers else "",
             seconds=round(now() - found.started, 3),
-            summary=summary,
+            summary=f"{summary} {self.expiry}".rstrip(),
             size=describe_size(self.resource),
         )
 

@@ -19,6 +19,7 @@ from steps.cluster.model.labels import CREATED_BY_ANNOTATION
 from steps.cluster.model.operator.data_volumes import class_in_spec, size_in_spec, working_classes
 from steps.cluster.model.operator.names import router_tls_secret, servers_service
 from steps.cluster.model.operator.resources import spec_resources
+from steps.cluster.model.policy.expiry import check_ttl
 from steps.cluster.model.policy.production import is_production
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import quota, sizing
@@ -63,6 +64,8 @@ def plan_cluster(
     profiles = read_profiles(cluster.kube, request.profile)
     resource = build_cluster(cluster.name, request, profiles, source)
     resource.spec.setdefault("baseServerId", first_id or base_server_id(cluster.namespace, cluster.name))
+    if request.ttl:
+        check_ttl(cluster.kube, resource, request.ttl, is_new=True)
     require_free_names(cluster.kube, resource)
     if profiles:
         _check_profiles(cluster.kube, resource, profiles)

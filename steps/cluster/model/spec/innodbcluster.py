@@ -45,6 +45,7 @@ class ClusterRequest:
         binlogs: "on", "off" or "keep".
         join_guard: "on", "off" or "keep".
         profile: Names of profiles, separated by commas. Only `build_cluster` applies it and the three fields before it.
+        ttl: Time to live. Empty for a permanent cluster.
         is_storage_given: Whether the user has set `storage`, possibly to the default size. Likewise for the counts.
     """
 
@@ -62,6 +63,7 @@ class ClusterRequest:
     memory: str = ""
     storage_class: str = ""
     profile: str = ""
+    ttl: str = ""
     is_storage_given: bool = False
     is_servers_given: bool = False
     is_routers_given: bool = False
