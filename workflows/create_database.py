@@ -8,8 +8,11 @@ from workflows.building.pack import runbook, workflow_parameters
 
 DESCRIPTION = """\
 Creates a schema if needed, an account with rights on only that schema, and a Secret with `host`, `port`, `database`,
-`user`, `password` and `uri`. It then logs in through the Router. It never drops or revokes anything, and refuses
-accounts and Secrets that it did not create. A repetition changes nothing. `dry-run` only shows the plan.
+`user`, `password` and `uri`. It then logs in through the Router. It refuses accounts and Secrets that it did not
+create. A repetition changes nothing. `dry-run` only shows the plan.
+
+An account with `access=read` can have several schemas, and its Secret has the read-only port. `remove` ends an
+account's access at once, and `ttl` after a time. The schema is never dropped.
 """
 
 

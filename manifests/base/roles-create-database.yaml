@@ -18,10 +18,10 @@ rules:
   - apiGroups: ["mysql.oracle.com"]
     resources: ["innodbclusters"]
     verbs: ["get", "list", "patch"]
-  # The names vary, so RBAC cannot restrict the rule. Patch marks a new Secret as finished.
+  # The names vary, so RBAC cannot restrict the rule. Patch marks a new Secret as finished. Delete is for remove.
   - apiGroups: [""]
     resources: ["secrets"]
-    verbs: ["get", "create", "patch"]
+    verbs: ["get", "create", "patch", "delete"]
   - apiGroups: [""]
     resources: ["pods"]
     verbs: ["list"]

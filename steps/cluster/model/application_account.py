@@ -14,6 +14,8 @@ from steps.clients.mysql.connection import Connection, query
 ACCOUNT = "tiphys.dev/account"
 UNFINISHED = "tiphys.dev/unfinished"
 """Annotation on a Secret whose password is not in MySQL yet, with a digest of the only hash that it may replace."""
+DEFINER_MARK = "tiphys_definer"
+"""Attribute of a locked account that exists only for the views and programs that it defines."""
 READ = {"SELECT", "SHOW VIEW"}
 WRITE = READ | {"INSERT", "UPDATE", "DELETE", "EXECUTE", "LOCK TABLES", "CREATE TEMPORARY TABLES"}
 DDL = {"CREATE", "ALTER", "DROP", "INDEX", "REFERENCES", "CREATE VIEW", "CREATE ROUTINE", "ALTER ROUTINE"}
@@ -21,17 +23,24 @@ PRIVILEGES = {"owner": WRITE | DDL | {"EVENT", "TRIGGER"}, "write": WRITE, "read
 IMPORT_DEFINER = "tiphys_definer_"
 MAX_PATTERN = 64
 """Maximum length of the name of a schema in a grant, including its backslashes."""
-_SQL = """
+_SQL = f"""
 SELECT CAST(host AS CHAR), user_attributes ->> '$.metadata.tiphys.database',
   user_attributes ->> '$.metadata.tiphys.secret', CAST(authentication_string AS CHAR),
-  user_attributes -> '$.additional_password' IS NOT NULL, COALESCE(user_attributes ->> '$.additional_password', '')
+  user_attributes -> '$.additional_password' IS NOT NULL, COALESCE(user_attributes ->> '$.additional_password', ''),
+  COALESCE(user_attributes ->> '$.metadata.tiphys.expires', ''),
+  account_locked = 'Y' AND user_attributes -> '$.metadata.{DEFINER_MARK}' IS NOT NULL
 FROM mysql.user WHERE user = %s
 """
 
 
 @dataclass(frozen=True)
 class Account:
-    """A row of `mysql.user`. `database` and `secret` are empty unless `create-database` has created it."""
+    """A row of `mysql.user`. `database` and `secret` are empty unless `create-database` has created it.
+
+    Attributes:
+        expires: The time at which `reap` removes the account, or empty if it is permanent.
+        is_definer: Whether it is locked and has `DEFINER_MARK`.
+    """
 
     host: str = ""
     database: str = ""
@@ -39,6 +48,8 @@ class Account:
     hash: str = field(default="", repr=False)
     has_old: bool = False
     old_hash: str = field(default="", repr=False)
+    expires: str = ""
+    is_definer: bool = False
 
 
 def read_accounts(connection: Connection, user: str) -> list[Account]:

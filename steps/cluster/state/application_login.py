@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 
+from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.mysql.connection import Connection, query
@@ -59,14 +60,18 @@ def read_logins(cluster: ClusterHandle, connection: Connection) -> list[Applicat
     logins = []
     for user in sorted(marked | guessed):
         account = next((each for each in read_accounts(connection, user) if each.host == "%"), Account())
-        # In a restored copy, the account names the Secret of the source cluster.
-        unique = digest_secret(cluster.name, user) if user in marked else ""
-        names = dict.fromkeys([account.secret, default_secret(cluster.name, user), unique])
-        candidates = (cluster.kube.find("secrets", name) for name in names if name and not OBJECT_NAME.problem(name))
-        secret = next((each for each in candidates if each and is_secret_of(each, cluster.name, user)), None)
+        secret = find_secret(cluster, user, account.secret, has_account=user in marked)
         if secret and UNFINISHED not in Meta(secret).annotations:
             name = name_of(secret)
             logins.append(ApplicationLogin(user, name, account, cluster.kube.secret(name).get("password", "")))
         elif user in marked and not secret:
             logins.append(ApplicationLogin(user, "", account))
     return logins
+
+
+def find_secret(cluster: ClusterHandle, user: str, recorded: str, *, has_account: bool = True) -> Object | None:
+    """Return a user's Secret on this cluster. In a restored copy, `recorded` names that of the source cluster."""
+    unique = digest_secret(cluster.name, user) if has_account else ""
+    names = dict.fromkeys([recorded, default_secret(cluster.name, user), unique])
+    candidates = (cluster.kube.find("secrets", name) for name in names if name and not OBJECT_NAME.problem(name))
+    return next((each for each in candidates if each and is_secret_of(each, cluster.name, user)), None)

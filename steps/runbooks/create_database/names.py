@@ -4,7 +4,7 @@ import re
 
 from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS
 from steps.clients.mysql.connection import QUOTED_NAME, unquoted
-from steps.clients.mysql.name_pattern import NameList
+from steps.clients.mysql.name_pattern import NameList, split_patterns
 from steps.cluster.model.application_account import default_user
 from steps.cluster.state.operator.accounts import is_internal
 from steps.core.errors import BadParameters
@@ -14,6 +14,13 @@ class OneName(NameList):
     """One MySQL name, with the alphabet and the quoting of a list."""
 
     punctuation_hint = "Give one name. If it contains punctuation, quote it for MySQL and the shell, as in '`a.b`'"
+
+
+def database_names(text: str, access: str) -> list[str]:
+    databases = [database_name(each) for each in split_patterns(text) or [text]]
+    if len(databases) > 1 and access != "read":
+        raise BadParameters(f"database: only access=read takes several. {OneName.punctuation_hint}.")
+    return databases
 
 
 def database_name(text: str) -> str:

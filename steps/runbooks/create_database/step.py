@@ -5,18 +5,18 @@ from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from urllib.parse import quote
 
-import click
-
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
-from steps.clients.mysql.connection import ROUTER_RW_PORT, Connection, query, quoted, session
+from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, Connection, query, quoted, session
 from steps.clients.mysql.password_hash import matches, new_hash
 from steps.cluster.health.secret_advice import APPLICATION, disagreement_advice, discard_advice
 from steps.cluster.model import options as shared
 from steps.cluster.model.application_account import (
     ACCOUNT,
+    DEFINER_MARK,
     MAX_PATTERN,
     PRIVILEGES,
+    READ,
     UNFINISHED,
     Account,
     default_secret,
@@ -26,43 +26,25 @@ from steps.cluster.model.application_account import (
     is_secret_of,
     read_accounts,
 )
+from steps.cluster.model.policy.expiry import end_of
 from steps.cluster.model.spec.innodbcluster import new_password
 from steps.cluster.state.operator.accounts import sql_command
 from steps.cluster.state.primary import primary_session
 from steps.core.advice import Advice, Risk, manual, offer
-from steps.core.declare import option_field, parameter, step
+from steps.core.declare import step
 from steps.core.errors import Refused, StepError, Temporary
 from steps.core.parameters import OBJECT_NAME
 from steps.core.submission import submit
-from steps.core.text import wrapped
+from steps.core.text import join_names, wrapped
+from steps.core.timestamps import parse_time
 from steps.orchestration.frame.change import Change
 from steps.orchestration.frame.plan import Plan
 from steps.runbooks.create_database import names
+from steps.runbooks.create_database.options import CreateDatabaseOptions, CreateDatabaseOutputs
+from steps.runbooks.create_database.removal import RemoveAccount
 from steps.runbooks.create_database.runbook import RUNBOOK
 
-NAME = names.OneName("a MySQL name", "A-Za-z0-9_$-", 130, form="names")
 _GRANTS = "SELECT grantee, table_schema, privilege_type FROM information_schema.schema_privileges"
-
-
-@dataclass(frozen=True, kw_only=True)
-class CreateDatabaseOptions(shared.RunOptions):
-    database: str = option_field(required=True, type=NAME, help="Schema to create, or an existing one.")
-    user: str | None = option_field(
-        type=NAME, default=None, help="Account name. The default is DATABASE for an owner, and else DATABASE_ACCESS."
-    )
-    access: str = option_field(
-        type=click.Choice(list(PRIVILEGES)),
-        default="owner",
-        help="Rights on the schema. `read` can select, `write` can also change rows, and `owner` also definitions.",
-    )
-    secret: str | None = option_field(type=OBJECT_NAME, default=None, help="Secret name, by default CLUSTER-USER-db.")
-    dry_run: bool = option_field(shared.dry_run)
-
-
-@dataclass(frozen=True)
-class CreateDatabaseOutputs:
-    summary: str = parameter("The result, or the plan of a dry run.", is_global=True)
-    secret: str = parameter("Name of the Secret with the connection details.", is_global=True)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -77,6 +59,11 @@ class _Found:
         values: The content of the account's Secret, or only a new password.
         in_sync: Whether the account has `password`.
         unfinished: The digest of the account's hash when an interrupted run created the Secret.
+        is_definer: Whether the user is a locked definer, which becomes the login. `account` is then empty.
+        is_reader: Whether the account has, and is to have, only read access.
+        further: The further databases that a reader cannot read yet, each with its name in a grant.
+        unknown: The further databases that do not exist.
+        expires: The end of the requested `ttl`, or empty.
     """
 
     database: str
@@ -94,6 +81,19 @@ class _Found:
     password: str = field(repr=False)
     in_sync: bool
     unfinished: str | None
+    is_definer: bool
+    is_reader: bool
+    further: Mapping[str, str]
+    unknown: Sequence[str]
+    expires: str
+
+    @property
+    def port(self) -> str:
+        return str(ROUTER_RO_PORT if self.wanted == READ else ROUTER_RW_PORT)
+
+    @property
+    def needs_write_port(self) -> bool:
+        return self.wanted != READ and self.values.get("port") == str(ROUTER_RO_PORT)
 
 
 class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found]):
@@ -101,7 +101,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
     result = ""
 
     def plan(self) -> Plan[_Found]:
-        database = names.database_name(self.options.database)
+        databases = names.database_names(self.options.database, self.options.access)
         primary = self.snapshot.topology.primary
         if primary is None:
             return _refusal(f"the group needs one primary ({self.snapshot.topology.summary()})")
@@ -110,7 +110,7 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
         if not self.snapshot.ready_routers:
             return self._refusal_without_router()
         with primary_session(self.handle) as connection:
-            found = self._read(connection, database)
+            found = self._read(connection, databases)
         if reason := self._ownership_obstacle(found) or _grant_obstacle(found):
             return Plan(found=found, refusals=[reason])
         if refused := self._password_refusal(found, primary.pod):
@@ -130,14 +130,17 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
         why = "Add Routers, then run this runbook again."
         return _refusal(reason, submit("scale-cluster", why, cluster=self.cluster, routers=2))
 
-    def _read(self, connection: Connection, database: str) -> _Found:
+    def _read(self, connection: Connection, databases: Sequence[str]) -> _Found:
         [(folds_case,)] = query(connection, "SELECT @@lower_case_table_names")
-        if folds_case:
-            database = database.lower()
-        (pattern,) = grant_patterns(connection, [database])
+        database, *further = [name.lower() if folds_case else name for name in databases]
+        pattern, *patterns = grant_patterns(connection, [database, *further])
         user = names.user_name(self.options.user, database, self.options.access)
-        similar = [name for (name,) in query(connection, "SHOW DATABASES") if name.lower() == database.lower()]
+        schemas = [name for (name,) in query(connection, "SHOW DATABASES")]
+        similar = [name for name in schemas if name.lower() == database.lower()]
+        grants = {row[1:] for row in query(connection, _GRANTS) if row[0] == f"'{user}'@'%'"}
         accounts = read_accounts(connection, user)
+        is_definer = _is_plain_definer(connection, user, accounts, pattern)
+        accounts = [] if is_definer else accounts
         account = accounts[0] if accounts else Account()
         secret = self.options.secret or self._default_secret(user)
         stored = self.kube.find("secrets", secret)
@@ -158,12 +161,19 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
             accounts=accounts,
             account=account,
             wanted=PRIVILEGES[self.options.access],
-            granted={row[2] for row in query(connection, _GRANTS) if row[:2] == (f"'{user}'@'%'", pattern)},
+            granted={privilege for schema, privilege in grants if schema == pattern},
             stored=stored,
             values=values,
             password=password,
             in_sync=matches(account.hash, password),
             unfinished=unfinished,
+            is_definer=is_definer,
+            is_reader=self.options.access == "read" and all(privilege in READ for _, privilege in grants),
+            further={
+                name: each for name, each in zip(further, patterns, strict=True) if (each, "SELECT") not in grants
+            },
+            unknown=[name for name in further if name not in schemas],
+            expires=end_of(self.options.ttl, parse_time(account.expires)).isoformat() if self.options.ttl else "",
         )
 
     def _default_secret(self, user: str) -> str:
@@ -188,7 +198,8 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
         # In a restored copy, the account names the Secret of the source cluster, which is not an obstacle.
         if other and is_secret_of(other, self.cluster, user):
             return f"{user} already has the Secret {first}; set secret={first}, or set user to another name"
-        if others := {found.account.database, found.values.get("database", "")} - {"", found.database}:
+        others = {found.account.database, found.values.get("database", "")} - {"", found.database}
+        if others and not found.is_reader:
             return f"{user} belongs to the database {min(others)}; set user to another name"
         return ""
 
@@ -217,12 +228,19 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
             actions.append(f"create the database {found.database}")
         if not found.stored or found.unfinished:
             actions.append(f"store a generated password in Secret {found.secret}")
-        if not found.account.host:
+        if found.is_definer:
+            actions.append(f"unlock the definer {found.user}@%, and give it that password")
+        elif not found.account.host:
             actions.append(f"create the account {found.user}@%")
         elif not found.in_sync:
             actions.append(f"add that password to {found.user}@%, and keep its current one")
         if found.wanted - found.granted:
             actions.append(f"give {found.user}@% {self.options.access} access to {found.database}")
+        actions += [f"give {found.user}@% read access to {name}" for name in found.further]
+        if found.needs_write_port:
+            actions.append(f"change the port in Secret {found.secret} to {found.port}")
+        if found.expires:
+            actions.append(f"let reap remove {found.user}@% in {self.options.ttl}")
         return actions
 
     def _warnings(self, found: _Found) -> list[str]:
@@ -242,18 +260,21 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
             if not found.stored:
                 self._create_secret(found)
             if not found.in_sync:
-                verb, retain = ("ALTER", "RETAIN CURRENT PASSWORD") if found.account.host else ("CREATE", "")
-                sql = f"{verb} USER %s@'%' IDENTIFIED WITH caching_sha2_password AS %s {retain} ATTRIBUTE %s"
-                # Percent-encoding keeps quotes and backslashes out of the statement that MySQL rewrites for its log.
-                mark = json.dumps({"tiphys": {"database": quote(found.database), "secret": found.secret}})
-                query(connection, sql, [found.user, new_hash(found.password), mark])
+                _set_password(connection, found)
+            elif found.expires:
+                mark = json.dumps({"tiphys": {"expires": found.expires}})
+                query(connection, "ALTER USER %s@'%' ATTRIBUTE %s", [found.user, mark])
             self.kube.annotate("secrets", found.secret, {UNFINISHED: None})
-            if missing := ", ".join(sorted(found.wanted - found.granted)):
-                query(connection, f"GRANT {missing} ON {quoted(found.pattern)}.* TO {quoted(found.user)}@'%'")
+            if found.needs_write_port:
+                uri = found.values.get("uri", "").replace(f":{ROUTER_RO_PORT}/", f":{found.port}/", 1)
+                self.kube.patch("secrets", found.secret, {"stringData": {"port": found.port, "uri": uri}})
+            missing = {found.pattern: found.wanted - found.granted} | dict.fromkeys(found.further.values(), READ)
+            for pattern, privileges in missing.items():
+                if granted := ", ".join(sorted(privileges)):
+                    query(connection, f"GRANT {granted} ON {quoted(pattern)}.* TO {quoted(found.user)}@'%'")
 
     def _create_secret(self, found: _Found) -> None:
-        host, port = f"{self.cluster}.{self.kube.namespace}.svc", str(ROUTER_RW_PORT)
-        values = {"host": host, "port": port, "database": found.database}
+        values = {"host": f"{self.cluster}.{self.kube.namespace}.svc", "port": found.port, "database": found.database}
         values |= {"user": found.user, "password": found.password}
         encoded = {key: quote(value, safe="") for key, value in values.items()}
         values["uri"] = "mysql://{user}:{password}@{host}:{port}/{database}".format_map(encoded)
@@ -266,14 +287,18 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
         login = replace(self.credentials, user=found.user, password=found.password)
         try:
             with session(address, ROUTER_RW_PORT, login, what="the Router") as connection:
-                query(connection, f"USE {quoted(found.database)}")
+                for database in (found.database, *found.further):
+                    query(connection, f"USE {quoted(database)}")
         except Temporary, Refused:
             raise
         except StepError as error:
             raise StepError(
                 f"{found.user} cannot log in: {error.__cause__}. Check it with SHOW CREATE USER."
             ) from error
-        text = f"{found.user}@% has {self.options.access} access to {found.database}, and logged in through the Router."
+        databases = join_names([found.database, *found.further])
+        text = f"{found.user}@% has {self.options.access} access to {databases}, and logged in through the Router."
+        if expires := found.expires or found.account.expires:
+            text += f" It will be removed after {expires}."
         created = "" if found.has_schema else f"The database {found.database} was created. "
         self.result = "\n".join([*wrapped(created + text), f"The connection details are in Secret {found.secret}."])
         if found.account.has_old or (found.account.host and not found.in_sync):
@@ -283,10 +308,35 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
         return CreateDatabaseOutputs(summary=summary or self.result, secret=found.secret if found else "")
 
 
+def _is_plain_definer(connection: Connection, user: str, accounts: Sequence[Account], pattern: str) -> bool:
+    """Return whether the user is only a locked definer, whose rights do not go beyond the database."""
+    if [(each.host, bool(each.is_definer)) for each in accounts] != [("%", True)]:
+        return False
+    account = f"{quoted(user)}@`%`"
+    grants = [grant for (grant,) in query(connection, f"SHOW GRANTS FOR {account}")]
+    own = f" ON {quoted(pattern)}.* TO {account}"
+    return all(grant == f"GRANT USAGE ON *.* TO {account}" or grant.endswith(own) for grant in grants)
+
+
+def _set_password(connection: Connection, found: _Found) -> None:
+    verb = "ALTER" if found.account.host or found.is_definer else "CREATE"
+    clause = "RETAIN CURRENT PASSWORD" if found.account.host else "ACCOUNT UNLOCK"
+    # Percent-encoding keeps quotes and backslashes out of the statement that MySQL rewrites for its log.
+    login = {"database": quote(found.database), "secret": found.secret}
+    login |= {"expires": found.expires} if found.expires else {}
+    mark = json.dumps({"tiphys": login} | ({DEFINER_MARK: None} if found.is_definer else {}))
+    sql = f"{verb} USER %s@'%' IDENTIFIED WITH caching_sha2_password AS %s {clause} ATTRIBUTE %s"
+    query(connection, sql, [found.user, new_hash(found.password), mark])
+
+
 def _grant_obstacle(found: _Found) -> str:
+    if found.unknown:
+        return f"there is no database {join_names(found.unknown)}; only the first one is created"
+    if found.expires and found.account.host and not found.account.expires:
+        return f"{found.user} exists, and only a new account can be made temporary; omit ttl, or set another user"
     if extra := ", ".join(sorted(found.granted - found.wanted)):
         return f"{found.user} has {extra}, which this runbook never revokes; set user to another name"
-    if len(found.pattern) > MAX_PATTERN:
+    if max(map(len, [found.pattern, *found.further.values()])) > MAX_PATTERN:
         return "a grant allows 64 characters, with _ and % counted twice; choose a shorter database name"
     return ""
 
@@ -298,4 +348,4 @@ def _refusal(reason: str, *advice: Advice) -> Plan[_Found]:
 @step(RUNBOOK.name, "change")
 def create_database(options: CreateDatabaseOptions) -> CreateDatabaseOutputs:
     """Create a database, an account with rights on only that database, and a Secret with the connection details."""
-    return CreateDatabase(options).run()
+    return (RemoveAccount(options) if options.remove else CreateDatabase(options)).run()
