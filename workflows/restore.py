@@ -31,6 +31,8 @@ schedules and events, and with `backup=latest` every archived write. Otherwise i
 With `create`, set `like=backup` to give a copy the storage, resources, settings, TLS, placement and service
 account of the cluster that was backed up, even if it no longer exists. `like=CLUSTER` copies them from a live cluster.
 
+With `mask`, a dump is masked while it is loaded, so that the copy is safe to hand out. With `ttl`, a new copy expires.
+
 A physical backup is restored only as a whole, with `create`. All servers of the new cluster clone it at the same time.
 
 With `until`, `until-gtid`, `before-gtid` or `skip-gtid`, it replays the cluster's binlog archive on top of the backup.
@@ -43,7 +45,7 @@ FIRST = (
     *("invisible-key", "accept-missing", "parallel"),
 )
 SIZE = ("cpu", "memory", "storage-class", "profile")
-LAST = ("abandon", "dry-run", "from-bucket", "from-namespace", *SIZE)
+LAST = ("abandon", "dry-run", "from-bucket", "from-namespace", *SIZE, "mask", "ttl")
 CREATE = "{{workflow.parameters.create}} == true"
 EXISTING = "{{workflow.parameters.create}} != true"
 PROCEEDS = "{{steps.find-backup.outputs.parameters.goes-on}} == true"

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 
 from steps.backups.dump_format.ddl_reader import Statement, statements
 from steps.backups.dump_format.ddl_writer import account_literal
+from steps.cluster.model.application_account import DEFINER_MARK
 
 _QUOTED = r'`(?:[^`]|``)*`|"(?:[^"]|"")*"'
 _ACCOUNT = re.compile(rf"({_QUOTED})@({_QUOTED})")
@@ -39,4 +40,5 @@ def _unquoted(name: str) -> str:
 def _section(statement: Statement) -> str:
     label = f"{statement.kind} {statement.name}"
     locked = f"CREATE USER IF NOT EXISTS {statement.name} IDENTIFIED BY RANDOM PASSWORD ACCOUNT LOCK"
+    locked += f""" ATTRIBUTE '{{"{DEFINER_MARK}": true}}'"""
     return f"-- begin {label}\n{locked if statement.kind == 'user' else statement.sql};\n-- end {label}\n"

@@ -56,7 +56,11 @@ class ChunkFile:
 
 @dataclass(frozen=True, slots=True)
 class TablePlan:
-    """The definition, chunks and triggers of one table."""
+    """The definition, chunks and triggers of one table.
+
+    Attributes:
+        masks: For each masked column, the SQL expression that replaces its value before the row is stored.
+    """
 
     meta: layout.Table
     ddl: str
@@ -64,6 +68,7 @@ class TablePlan:
     shape: TableShape
     chunks: tuple[ChunkFile, ...]
     rows: int | None
+    masks: Mapping[str, str] = field(default_factory=dict, kw_only=True)
 
     @property
     def name(self) -> str:
@@ -130,6 +135,8 @@ class RestorePlan:
         tablespaces: The general tablespaces of a physical backup. A dump has none.
         json_types: Whether the load restores the types of the values in JSON documents.
         only_definers: Whether `users` has only the locked definers of the selected objects.
+        is_masked: Whether this is the plan of a masked copy.
+        mask_key: The secret that the masks of the tables use.
     """
 
     place: str
@@ -146,6 +153,8 @@ class RestorePlan:
     tablespaces: tuple[str, ...] = ()
     json_types: bool = False
     only_definers: bool = False
+    is_masked: bool = False
+    mask_key: str = field(default="", repr=False)
 
     @property
     def scope(self) -> Scope:
@@ -290,10 +299,15 @@ def read_plan(
     )
     if plan.whole or not definers:
         return plan
+    return with_locked_definers(plan, reader.text_if_there(layout.USERS_SQL))
+
+
+def with_locked_definers(plan: RestorePlan, users: str) -> RestorePlan:
+    """Return a plan whose only accounts are the definers of its objects. `users` is the SQL of all accounts."""
     definitions = [table.triggers for table in plan.tables]
-    definitions += [view.ddl for schema in schemas for view in schema.views]
-    definitions += [schema.ddl for schema in schemas if not schema.partial]
-    return replace(plan, users=locked_definers(reader.text_if_there(layout.USERS_SQL), definitions), only_definers=True)
+    definitions += [view.ddl for schema in plan.schemas for view in schema.views]
+    definitions += [schema.ddl for schema in plan.schemas if not schema.partial]
+    return replace(plan, users=locked_definers(users, definitions), only_definers=True)
 
 
 def _check_capabilities(place: str, instance: layout.Instance) -> None:

@@ -5,6 +5,13 @@ import re
 _QUOTED_VALUE = re.compile(r"\b(?:entry|record|string:?|value:?) '")
 _NUMBER = re.compile(r"\b(?:partition for value|Longitude|Latitude) (?=-?\d)")
 _PLACE = re.compile(r"[^;]*'( for (?:column|key) '[^';]*'(?: at row \d+)?)")
+_NAMES_ONLY = frozenset({1048, 1054, 1064, 1263, 1264, 1265, 1305, 1406, 1582, 3819})
+"""Errors whose messages have only the names of columns, functions or constraints, or a part of the statement."""
+
+
+def message_without_values(code: int, message: str) -> str:
+    """Return a message only if its kind never quotes a value. This is stricter than `without_row_values`."""
+    return message if code in _NAMES_ONLY else "the message is withheld, because it may quote an original value"
 
 
 def without_row_values(message: str) -> str:

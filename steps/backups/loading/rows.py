@@ -4,6 +4,7 @@ Each table is loaded in its own session time zone.
 The load recomputes stored generated columns. To get the original values, it must use the original time zone.
 """
 
+import io
 import re
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, closing, contextmanager
@@ -21,7 +22,8 @@ from steps.backups.loading.appliers import ApplierWatch
 from steps.backups.loading.chunk_stream import ChunkRows, DamagedChunk, RowBatches
 from steps.backups.loading.json_documents import TypedDocuments
 from steps.backups.loading.missing import MissingObjects
-from steps.backups.loading.statements import EMPTY_ENUMS, LoadStatements, load_statements_for
+from steps.backups.loading.row_values import message_without_values
+from steps.backups.loading.statements import EMPTY_ENUMS, MASK_KEY, LoadStatements, load_statements_for
 from steps.backups.loading.unlogged import IsAlone, NotAlone, mark_transaction, never_alone
 from steps.clients.mysql.connection import (
     NO_CLIENT_LIMITS,
@@ -30,11 +32,12 @@ from steps.clients.mysql.connection import (
     Credentials,
     query,
     quoted,
+    refuses_statement,
     session,
 )
 from steps.clients.mysql.error_numbers import suppress_mysql
 from steps.cluster.health.named_locks import take_named_lock
-from steps.cluster.state.restores.state import DAMAGED, DISCARDING, REPLACE_PHASES, Restore
+from steps.cluster.state.restores.state import DAMAGED, DISCARDING, REPLACE_PHASES, SCHEMA, Restore
 from steps.core.errors import StepError
 from steps.core.log import Progress, log
 from steps.core.threads import share_work
@@ -199,6 +202,8 @@ def load_rows(
 
     def work(chunks: Iterator[ChunkFile]) -> None:
         with target.session() as connection:
+            if plan.is_masked:
+                _send_mask_key(connection, plan.mask_key)
             zone = UTC
             for chunk in chunks:
                 statement = (typed if chunk.types else statements)[chunk.schema, chunk.table]
@@ -215,6 +220,14 @@ def load_rows(
 
     share_work(work, todo, min(parallel, len(todo)))
     bar.finish()
+
+
+def _send_mask_key(connection: Connection, key: str) -> None:
+    """Send the key as the content of a file. As a part of a statement, it would reach logs and performance_schema."""
+    assert key, "without a key, anyone could test a guess against a mask"
+    query(connection, f"CREATE TEMPORARY TABLE {SCHEMA}.mask_key (unused INT)")
+    connection.local_data = io.BytesIO(key.encode())
+    query(connection, f"LOAD DATA LOCAL INFILE 'key' INTO TABLE {SCHEMA}.mask_key CHARACTER SET binary ({MASK_KEY})")
 
 
 def _mark_damaged(target: Target, restore: Restore, chunk: ChunkFile) -> None:
@@ -370,14 +383,7 @@ def load_batch(connection: Connection, file: str, statement: LoadStatements, pie
     ``LOAD DATA LOCAL`` turns errors into warnings, skips rows and truncates values, so warnings are treated as errors.
     The exception is the ENUM error value (an empty string), which causes a warning but is stored unchanged.
     """
-    query(connection, f"SET {EMPTY_ENUMS} = 0")
-    connection.local_data = pieces
-    cursor = connection.cursor()
-    try:
-        cursor.execute(statement.strict)
-        rows, warning_count = int(cursor.rowcount), int(cursor.warning_count)
-    finally:
-        cursor.close()
+    rows, warning_count = _execute(connection, file, statement, pieces)
     if warning_count:
         warnings = query(connection, "SHOW WARNINGS")
         values = [row for row in warnings if not is_from_expression(row[1], str(row[2]), statement.computed)]
@@ -387,7 +393,8 @@ def load_batch(connection: Connection, file: str, statement: LoadStatements, pie
                 # SHOW WARNINGS was truncated and may omit a warning about a changed value, so retry with fewer rows.
                 raise _TooLarge
             warnings, warning_count = values, len(values)
-        messages = [f"{row[2]} ({row[1]})" for row in warnings if row[0] != "Note" and row[1] != _DEPRECATED]
+        problems = [row for row in warnings if row[0] != "Note" and row[1] != _DEPRECATED]
+        messages = [_describe(code, text, statement) for _, code, text in problems]
         truncated = [row for row in warnings if row[1] == _DATA_TRUNCATED]
         if messages and len(truncated) == len(messages):
             if statement.counting:
@@ -408,6 +415,28 @@ def load_batch(connection: Connection, file: str, statement: LoadStatements, pie
                 f"Rows of {file} cannot be stored unchanged and were not committed: {'; '.join(messages[:5])}"
             )
     return rows
+
+
+def _execute(connection: Connection, file: str, statement: LoadStatements, pieces: RowBatches) -> tuple[int, int]:
+    """Run the statement, and return the numbers of rows and of warnings."""
+    query(connection, f"SET {EMPTY_ENUMS} = 0")
+    connection.local_data = pieces
+    cursor = connection.cursor()
+    try:
+        cursor.execute(statement.strict)
+        return int(cursor.rowcount), int(cursor.warning_count)
+    except mysql.connector.Error as error:
+        if statement.is_masked and refuses_statement(error):
+            raise RowsRefused(
+                f"Rows of {file} cannot be masked: {_describe(error.errno, error.msg or '', statement)}"
+            ) from None
+        raise
+    finally:
+        cursor.close()
+
+
+def _describe(code: int, message: str, statement: LoadStatements) -> str:
+    return f"{message_without_values(code, message) if statement.is_masked else message} ({code})"
 
 
 def _commit(connection: Connection, limit: int) -> None:

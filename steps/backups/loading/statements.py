@@ -14,6 +14,8 @@ from steps.clients.mysql.connection import quoted
 DECODERS = ("FROM_BASE64", "UNHEX", "STRING_TO_VECTOR")
 EMPTY_ENUMS = "@tiphys_empty"
 """The user variable that counts the empty strings loaded into ENUM columns (see `LoadStatements.counting`)."""
+MASK_KEY = "@tiphys_mask_key"
+"""The user variable with `RestorePlan.mask_key`."""
 
 
 @dataclass(frozen=True)
@@ -27,12 +29,14 @@ class LoadStatements:
         computed: Columns and keys that the server computes. A warning about one of them does not mean that a loaded
             value was changed.
         json_columns: The columns whose documents the statements take from `TypedDocuments`, by position.
+        is_masked: Whether the server's messages could quote a value that must stay secret.
     """
 
     strict: str
     counting: str
     computed: frozenset[str]
     json_columns: Mapping[int, str]
+    is_masked: bool = False
 
 
 def load_statements_for(table: TablePlan, *, typed: bool = False) -> LoadStatements:
@@ -43,13 +47,17 @@ def load_statements_for(table: TablePlan, *, typed: bool = False) -> LoadStateme
     times = times if table.meta.time_zone not in ("", UTC) else []
     rebuilt = columns_of_type(definition, "json") if typed else []
     documents = {at: name for at, name in enumerate(table.meta.columns) if name in rebuilt}
-    strict = load_statement(table.meta, (), times, documents.values())
-    counting = load_statement(table.meta, enums, times, documents.values()) if enums else ""
-    return LoadStatements(strict, counting, computed_parts(definition), documents)
+    strict = load_statement(table.meta, (), times, documents.values(), table.masks)
+    counting = load_statement(table.meta, enums, times, documents.values(), table.masks) if enums else ""
+    return LoadStatements(strict, counting, computed_parts(definition), documents, bool(table.masks))
 
 
 def load_statement(
-    table: layout.Table, counted: Collection[str] = (), times: Collection[str] = (), documents: Collection[str] = ()
+    table: layout.Table,
+    counted: Collection[str] = (),
+    times: Collection[str] = (),
+    documents: Collection[str] = (),
+    masks: Mapping[str, str] | None = None,
 ) -> str:
     """Return the LOAD DATA statement for a table's chunks.
 
@@ -57,6 +65,7 @@ def load_statement(
         counted: ENUM columns in which to count empty strings. The user variable `EMPTY_ENUMS` holds the count.
         times: TIMESTAMP columns to mark as UTC. Needed if the session's time zone is not UTC.
         documents: JSON columns whose documents may have been rebuilt with their types.
+        masks: Expressions that replace the loaded values of columns. The server evaluates them in order.
     """
     if table.dialect != (known := layout.Table("", "", []).dialect):
         raise InvalidDump(
@@ -82,7 +91,7 @@ def load_statement(
             variable = variables[name] = f"@v{number}"
             sources[name] = document_sql(number, variable)
     columns = ", ".join(variables.get(name) or quoted(name) for name in table.columns)
-    decoded = ", ".join(f"{quoted(name)} = {source}" for name, source in sources.items())
+    decoded = ", ".join(f"{quoted(name)} = {source}" for name, source in [*sources.items(), *(masks or {}).items()])
     return (
         f"LOAD DATA LOCAL INFILE 'rows' INTO TABLE {quoted(table.schema)}.{quoted(table.table)}"
         f" CHARACTER SET {table.charset} FIELDS TERMINATED BY '\\t' ENCLOSED BY '' ESCAPED BY '\\\\'"

@@ -4,7 +4,7 @@ import dataclasses
 import re
 import time
 import uuid
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from steps.backups.dump_format.manifest import MANIFEST
@@ -28,7 +28,7 @@ from steps.backups.swap.displaced_tables import READ_ONLY, Move
 from steps.backups.swap.old_rows import describe_old_rows
 from steps.backups.swap.replace import Hooks, discard, replace_tables
 from steps.backups.swap.short_locks import with_short_locks
-from steps.clients.mysql.connection import Connection, query
+from steps.clients.mysql.connection import Connection, query, quoted
 from steps.cluster.state.restores.scope import ExistingObjects, read_existing_objects
 from steps.cluster.state.restores.state import (
     LOCK,
@@ -207,11 +207,13 @@ def restore_from(
         lifted = [move.schema for move in aside.of(READ_ONLY) if move.schema not in plan.scope.schemas]
         if read_only := [*lifted, *(read_only_in_dump(plan) if keep_read_only else ())]:
             with_short_locks(target, read_only, lambda worker: set_read_only(worker, read_only, is_on=True))
+        if plan.is_masked:
+            _drop_schemas(connection, aside.schemas.values())
         rows = sum(restore_state.loaded_rows(connection, state).values())
         seconds = next(restore.seconds for restore in read_restores(connection) if restore.id == state.id)
         missing = read_missing(connection, state.id)
         wanted, absent = state.accounts or [], objects.missing_accounts(connection, plan)
-    old_schemas = ",".join(aside.schemas.values())
+    old_schemas = "" if plan.is_masked else ",".join(aside.schemas.values())
     log(
         "restore-finished",
         backup=name,
@@ -239,6 +241,11 @@ def restore_from(
         accounts_created=", ".join(account for account in wanted if account not in absent),
         accounts_skipped=", ".join(account for account in absent if account not in wanted),
     )
+
+
+def _drop_schemas(connection: Connection, schemas: Iterable[str]) -> None:
+    for schema in schemas:
+        query(connection, f"DROP SCHEMA IF EXISTS {quoted(schema)}")
 
 
 @dataclass(frozen=True)

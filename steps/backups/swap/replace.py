@@ -107,7 +107,7 @@ def replace_tables(
             with_short_locks(target, names.schemas, lambda worker: swap.run(worker, guard))
             restore_state.enter_phase(connection, state, SWAPPED)
         _finish(connection, target, plan, state, triggers, missing)
-        if not hooks:
+        if not (hooks or plan.is_masked):
             _compare(connection, target, plan, state)
     except Temporary:
         raise

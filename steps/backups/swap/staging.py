@@ -162,7 +162,7 @@ def _staged_table(table: TablePlan, schemas: Mapping[str, str], loaded: Collecti
     definition = create_table(table.ddl) or ""
     ddl = table.ddl.replace(definition, _FOREIGN_KEY.sub(redirect, definition))
     meta = replace(table.meta, schema=schemas[table.meta.schema])
-    return StagedTable(meta, ddl, "", table.shape, table.chunks, table.rows, table.meta.schema)
+    return StagedTable(meta, ddl, "", table.shape, table.chunks, table.rows, table.meta.schema, masks=table.masks)
 
 
 def _staged_view(

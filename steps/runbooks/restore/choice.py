@@ -10,6 +10,8 @@ from steps.backups.catalog.foreign_dumps import is_foreign
 from steps.backups.catalog.model import Backup
 from steps.backups.dump_format.metadata import RestorePlan, read_plan
 from steps.backups.key_policy import accept_unencrypted
+from steps.backups.masking.plan import MaskedPlan, mask_plan
+from steps.backups.masking.rules import read_rules
 from steps.backups.physical.seeding.choice import check_same_backup
 from steps.backups.recovery.target import NO_REPLAY, find_plan, parse_target
 from steps.backups.restoring.stored_request import Parameters
@@ -24,6 +26,7 @@ from steps.core.step_result import RUNBOOK
 from steps.core.submission import submit, without_defaults
 from steps.orchestration.frame.plan import Plan
 from steps.runbooks.restore import request
+from steps.runbooks.restore.copies import check_copy_options, check_destination, refuse_masking_originals
 from steps.runbooks.restore.lineage import describe_unreplayed, find_entry, find_lineage
 from steps.runbooks.restore.options import BackupSelection, NewClusterOptions
 
@@ -62,6 +65,9 @@ class BackupChoice[Options: BackupSelection]:
         )
         self.options = self.lineage.complete(options)
         self.recovery_target = _target_of(self.options, is_partial=is_partial)
+        check_copy_options(options, self.lineage.role, replays=self.recovery_target is not None)
+        if self.resource:
+            check_destination(self.kube, self.resource, options, self.workflow)
         self._is_replay_implied = self.options.until != options.until
         self._approval = Approval.of_change(options)
         self.asks = self._approval.is_needed
@@ -147,6 +153,18 @@ class BackupChoice[Options: BackupSelection]:
 
     @cached_property
     def dump(self) -> RestorePlan:
+        return self.masked.plan if self.masked else self._read_dump()
+
+    @cached_property
+    def masked(self) -> MaskedPlan | None:
+        if not self.options.mask:
+            return None
+        rules = read_rules(self.kube, self.options.mask)
+        if self.resource and not self.create:
+            refuse_masking_originals(self.kube, self.resource, self.entry)
+        return mask_plan(self._read_dump(), rules)
+
+    def _read_dump(self) -> RestorePlan:
         return read_plan(self.found.source, self.found.schemas, self.found.tables, definers=True)
 
     def show(self, plan: Plan[None]) -> str:

@@ -32,6 +32,7 @@ from steps.core.log import log
 from steps.core.text import counted, join_names
 from steps.orchestration.frame.plan import Plan
 from steps.runbooks.restore.choice import BackupChoice
+from steps.runbooks.restore.copies import describe_copy
 from steps.runbooks.restore.space import check_space
 
 Objects = set[tuple[str, str]]
@@ -55,7 +56,7 @@ def plan_restore(choice: BackupChoice[Any], target: Target | None) -> Plan[None]
     try:
         dump = choice.dump
     except NotADump:
-        if not choice.create:
+        if not choice.create or options.mask:
             raise
         name = choice.backup
         is_encrypted = True
@@ -81,6 +82,7 @@ def plan_restore(choice: BackupChoice[Any], target: Target | None) -> Plan[None]
         actions.insert(0, f"Deploy the cluster {choice.cluster}.")
     if choice.create:
         scope.append(f"{'use the existing' if choice.resource else 'deploy the'} cluster {choice.cluster}")
+    actions += describe_copy(options, choice.masked, replaces=choice.replace)
     if recovery:
         actions.append(f"Replay {counted(len(recovery.gtids), 'transaction')}.")
         scope.append(f"replay the binlog archive {recovery.archive.history.name}")

@@ -123,6 +123,7 @@ def find_backup(options: FindBackupOptions) -> FindBackupOutputs:
     options = choice.options
     parameters = options.stored(servers=options.servers, create=True)
     dump_only = {"schemas": options.schemas, "tables": options.tables, "invisible-key": options.invisible_key}
+    dump_only["mask"] = options.mask
     needs_dump = [f"{name} applies only to a dump" for name, value in dump_only.items() if value]
     wanted = spec_options.request_of(options)
     new = NewCluster(choice.kube, choice.bucket, options.cluster, wanted, options.like, needs_dump, choice.lineage.role)

@@ -50,7 +50,7 @@ def find_lineage(
     kube: Kube, bucket: Bucket, options: BackupSelection, destination: Cluster | None, *, create: bool, is_partial: bool
 ) -> Lineage:
     """Decide the role of a restore's destination. A cluster that a restore has created keeps the first decision."""
-    role = given_role(options.role)
+    role = given_role(options.role) or (RestoreRole.COPY if options.mask or options.ttl else None)
     may_replay = options.backup == "latest" and not (is_partial or options.has_target)
     begun = decode(destination.annotations.get(ANNOTATION, "")) if destination else {}
     if begun and create:

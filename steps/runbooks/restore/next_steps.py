@@ -39,7 +39,7 @@ def conclude(
     with primary.session() as connection:
         logins = read_logins(cluster, connection)
         created = _application_accounts(cluster, connection, primary) if is_new else outputs.accounts_created
-        restored = [login for login in logins if f"'{login.user}'@'%'" in created]
+        restored = [login for login in logins if f"'{login.user}'@'%'" in created and not login.account.is_definer]
         if apply_secrets(cluster.kube, connection, logins if has_replayed else restored):
             logins = read_logins(cluster, connection)
         new_secrets = [_secret_advice(connection, cluster.name, login) for login in restored if not login.secret]

@@ -11,15 +11,16 @@ from steps.backups.recovery.target import RecoveryOptions
 from steps.backups.restore_role import AUTO, RestoreRole, given_role, role_option
 from steps.backups.restoring.stored_request import parameters_of
 from steps.cluster.model import options as shared
+from steps.cluster.model.policy.expiry import ttl_option
 from steps.cluster.model.spec import options as spec_options
 from steps.cluster.model.spec.innodbcluster import KEEP, SETTINGS, VERSION, ClusterRequest
 from steps.core.declare import TargetOptions, option_field
-from steps.core.parameters import as_text
+from steps.core.parameters import OBJECT_NAME, as_text
 from steps.runbooks.restore import request
 
 _STORED = (
     *("backup", "from_cluster", "schemas", "tables", "until", "until_gtid", "before_gtid", "skip_gtid"),
-    *("invisible_key", "accept_missing", "like", "from_bucket", "from_namespace", "accept"),
+    *("invisible_key", "accept_missing", "like", "from_bucket", "from_namespace", "accept", "mask", "ttl"),
 )
 
 
@@ -45,6 +46,13 @@ class BackupSelection(LocationOptions, RecoveryOptions):
     like: str | None = option_field(like_option)
     abandon: bool = option_field(request.abandon)
     dry_run: bool = option_field(shared.dry_run)
+    mask: str | None = option_field(
+        type=OBJECT_NAME,
+        default=None,
+        help="ConfigMap whose rules.yaml masks the rows while they are loaded. The copy gets no passwords of the "
+        "source. With replace, the old tables are dropped.",
+    )
+    ttl: str | None = option_field(ttl_option)
 
     @property
     def origin(self) -> str:
@@ -97,6 +105,7 @@ class NewClusterOptions(LocationOptions, TargetOptions):
     memory: str | None = option_field(spec_options.memory)
     storage_class: str | None = option_field(spec_options.storage_class)
     profile: str | None = option_field(spec_options.profile)
+    ttl: str | None = option_field(ttl_option)
 
     @property
     def restore_role(self) -> RestoreRole:

@@ -19,7 +19,7 @@ RUNBOOK = Declaration(
         *("cluster", "backup", "from-cluster", "create", "schemas", "tables", "invisible-key", "accept-missing"),
         *("parallel", "keep-events-disabled", "until", "until-gtid", "before-gtid", "skip-gtid", "servers"),
         *("routers", "version", "storage", "timeout-seconds", "clone", "dry-run"),
-        *("cpu", "memory", "storage-class", "profile"),
+        *("cpu", "memory", "storage-class", "profile", "mask", "ttl"),
     ),
     # A restore runs the dump's SQL as root, so an s3:// URL would give root access to every caller.
     narrowed={

@@ -19,6 +19,7 @@ from steps.backups.catalog.foreign_dumps import BACKUP
 from steps.backups.catalog.leases import read_lease
 from steps.backups.catalog.listing import read_catalog
 from steps.backups.dump_format.manifest import NotADump
+from steps.backups.dump_format.metadata import RestorePlan
 from steps.backups.like import read_manifest
 from steps.backups.loading.appliers import ApplierFailed
 from steps.backups.loading.grants import share_partial_revokes
@@ -26,6 +27,7 @@ from steps.backups.loading.persisted import Settings, apply_settings, differing_
 from steps.backups.loading.rows import Target
 from steps.backups.loading.time_zone import deferred_time_zone
 from steps.backups.loading.unlogged import IsAlone, never_alone
+from steps.backups.masking.key import mask_key
 from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, unfinished_backup
 from steps.backups.recovery.run import begun_backup, recover
 from steps.backups.recovery.source_cluster import find_source
@@ -42,8 +44,9 @@ from steps.clients.s3.time_limits import short_time_limits
 from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.model.labels import SCRATCH_LABEL
+from steps.cluster.model.labels import MASKED_ANNOTATION, SCRATCH_LABEL
 from steps.cluster.model.move_record import require_no_move
+from steps.cluster.model.policy.expiry import set_expiry
 from steps.cluster.operations.join_guard_event import update_guard_events
 from steps.cluster.state.primary import primary_session
 from steps.core.declare import option_field, step
@@ -149,7 +152,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             catalog = read_catalog(self.bucket, options.origin, leftovers=False)
             warn_of_earlier_clusters(catalog, options.origin, self.location.namespace)
         if self.cloned and self.resource:
-            is_partial = options.schemas or options.tables or options.replace
+            is_partial = options.schemas or options.tables or options.replace or options.mask
             is_cloning = "initDB" in self.resource.spec and not self.is_read_only
             if not self.create or is_partial or is_cloning:
                 advice = f"Finish it with create=true backup={self.cloned}"
@@ -224,6 +227,8 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         has_replayed = bool(self.recovery)
         if self.lineage.role is RestoreRole.SUCCESSOR and self.entry:
             inherit_safeguards(self.kube, self.bucket, self.cluster, self.entry, has_replayed=has_replayed)
+        if self.options.mask:
+            self.kube.annotate(CLUSTERS, self.cluster, {MASKED_ANNOTATION: self.options.mask})
         if self.cloned:
             self.kube.annotate(CLUSTERS, self.cluster, {FINISHED_ANNOTATION: self.workflow or "manual"})
         if self.resource and self.resource.annotations.get(ANNOTATION):
@@ -236,7 +241,11 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         return self._result(outputs)
 
     def _result(self, outputs: RestoreOutputs) -> RestoreResult:
-        notes = [self._describe_kept_settings(), self.describe_unreplayed()]
+        options = self.options
+        masking = f"The rows are masked by {options.mask}, and logins come from create-database."
+        notes = [self._describe_kept_settings(), masking if options.mask else self.describe_unreplayed()]
+        if options.ttl:  # The time starts again, because a large restore could have used up all of it.
+            notes.append(set_expiry(self.kube, self.handle.read(), options.ttl))
         return with_summary(outputs, summarize(outputs, self.cluster, self.lineage.role, notes))
 
     def _describe_kept_settings(self) -> str:
@@ -302,7 +311,7 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
             tables=found.tables,
             replace=options.replace,
             must_be_empty=options.create,
-            take_gtids=True,
+            take_gtids=not options.mask,  # Masked rows must not pass for the source's transactions.
             parameters={**self.parameters, CHOSEN: found.name},
             invisible_key=options.invisible_key,
             parallel=options.parallel,
@@ -313,9 +322,13 @@ class RestoreRun(BackupChoice[RestoreStepOptions]):
         # Protect a Tiphys backup from pruning with a lease. Other tools' dumps are never pruned and need none.
         with self.lease(self.bucket, found.name, self.workflow) if found.ours else nullcontext():
             outputs = on_primary(
-                self.handle, lambda target: work(target, plan=self.dump), is_alone, foreign=not found.ours
+                self.handle, lambda target: work(target, plan=self._keyed_dump()), is_alone, foreign=not found.ours
             )
         return replace(outputs, left_out=found.left_out)
+
+    def _keyed_dump(self) -> RestorePlan:
+        mask = self.options.mask
+        return replace(self.dump, mask_key=mask_key(self.kube, mask)) if mask else self.dump
 
     def _load_and_replay(self, plan: RecoveryPlan, is_alone: IsAlone) -> RestoreOutputs:
         work = partial(

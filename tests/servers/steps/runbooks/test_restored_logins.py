@@ -1,35 +1,27 @@
 """Tests that an application can log in after a restore, by following the advice on a real group."""
 
-import itertools
 import shlex
 
 import pytest
 
-from steps.backups.dump_format.server_schema import Selection
 from steps.backups.loading.rows import Target
 from steps.backups.restoring.load import RestoreOutputs
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.health.application_logins import check_logins
 from steps.cluster.model.application_account import ACCOUNT
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.state.topology import read_topology
 from steps.cluster.state.waiting import read_cluster
 from steps.core import advice
-from steps.core.registry import find_step
 from steps.core.step_result import RUNBOOK
-from steps.runbooks.backup.job import BackupJob, back_up
 from steps.runbooks.restore.next_steps import conclude
 from tests.help.backups.binlogs import sql
-from tests.help.backups.server import wait_for_a_free_name
 from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
 from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
+from tests.help.cluster.group_steps import SECRET, backup, login, run
 from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import ROOT, as_new
 from tests.help.mysql.login import login_as
 from tests.help.mysql.login_loop import accepts
-
-SECRET = "demo-shop-db"
-RUNS = (f"run-{number}" for number in itertools.count())
 
 
 @pytest.fixture(autouse=True)
@@ -47,32 +39,12 @@ def shop(group, kube, bucket, monkeypatch):
             kube.delete("secrets", secret["metadata"]["name"])
 
 
-def run(runbook, **parameters):
-    """Run a step, and return its outputs and its advice."""
-    advice.take_offered()
-    values = {"namespace": "tiphys", "cluster": "demo"} | ({} if runbook == "restore" else {"workflow": next(RUNS)})
-    arguments = [f"--{name.replace('_', '-')}={value}" for name, value in (values | parameters).items()]
-    command = find_step(runbook)
-    return command.call(**command.make_context("step", arguments).params), advice.take_offered() or []
-
-
 def follow(entry):
     return run(entry.runbook, **entry.parameters)
 
 
-def backup(kube, bucket):
-    wait_for_a_free_name()
-    topology = read_topology(ClusterHandle(kube, "demo", ROOT))
-    return back_up(BackupJob(topology, ROOT, bucket, "tiphys", Selection(), parallel=1))[0].name
-
-
 def findings(kube):
     return check_logins(kube, read_cluster(ClusterHandle(kube, "demo", ROOT)), ROOT, 5)
-
-
-def login(kube, secret=SECRET):
-    values = kube.secret(secret)
-    return login_as(values["user"], values["password"])
 
 
 @pytest.mark.slow

@@ -1,0 +1,1 @@
+"""Masks the rows of a dump while the server loads them."""

@@ -1,0 +1,62 @@
+"""The guards of a restore into a masked or temporary cluster."""
+
+from steps.backups.catalog.model import Backup
+from steps.backups.loading.missing import MOST_NAMES
+from steps.backups.masking.plan import MaskedPlan
+from steps.backups.restore_role import RestoreRole
+from steps.cluster.model.client import Kube
+from steps.cluster.model.labels import CREATED_BY_ANNOTATION, MASKED_ANNOTATION
+from steps.cluster.model.policy.declared import with_declared
+from steps.cluster.model.policy.expiry import check_ttl
+from steps.cluster.model.policy.production import is_production
+from steps.cluster.model.resource import Cluster
+from steps.core.errors import BadParameters, Refused
+from steps.core.log import log
+from steps.core.text import counted, join_names
+from steps.runbooks.restore.options import BackupSelection
+
+
+def check_copy_options(options: BackupSelection, role: RestoreRole, *, replays: bool) -> None:
+    if options.mask and replays:
+        raise BadParameters("Replayed binlogs cannot be masked. Omit until and the GTIDs, or omit mask.")
+    if (options.mask or options.ttl) and role is not RestoreRole.COPY:
+        raise BadParameters(f"Only a copy can have mask or ttl, but the role is {role}. Set role=copy.")
+
+
+def check_destination(kube: Kube, cluster: Cluster, options: BackupSelection, run: str) -> None:
+    """Raise Refused if an existing cluster is masked and the restore is not, or if it may not get the `ttl`."""
+    rules = cluster.annotations.get(MASKED_ANNOTATION)
+    if rules and not (options.mask or options.abandon):
+        raise Refused.because([f"{cluster.name} is masked, and accepts no unmasked restore: set mask={rules}"])
+    if options.ttl:
+        is_new = bool(run) and cluster.annotations.get(CREATED_BY_ANNOTATION) == run
+        check_ttl(kube, cluster, options.ttl, is_new=is_new)
+
+
+def refuse_masking_originals(kube: Kube, cluster: Cluster, backup: Backup | None) -> None:
+    """Raise Refused if masked rows would be loaded into a cluster whose own rows are the originals."""
+    if MASKED_ANNOTATION in cluster.annotations:
+        return
+    is_source = backup is not None and (backup.namespace, backup.cluster) == (kube.namespace, cluster.name)
+    if is_source or is_production(with_declared(kube, cluster, strict=True).labels):
+        what = "the source of the backup" if is_source else "a production cluster"
+        raise Refused.because([f"{cluster.name} is {what}, so it cannot get masked rows: restore into another cluster"])
+
+
+def describe_copy(options: BackupSelection, masked: MaskedPlan | None, *, replaces: bool) -> list[str]:
+    """Return the lines of the plan that say what `mask` and `ttl` do."""
+    lines = _describe_masks(masked, replaces=replaces) if masked else []
+    if options.ttl:
+        lines.append(f"Let reap delete {options.cluster} without a backup {options.ttl} after the restore.")
+    return lines
+
+
+def _describe_masks(masked: MaskedPlan, *, replaces: bool) -> list[str]:
+    tables = masked.plan.tables
+    lines = [f"Mask {counted(sum(len(table.masks) for table in tables), 'column')}, and copy no passwords."]
+    if masked.kept_by_type:
+        log("restore-planned", action="Keep by type", objects=masked.kept_by_type)
+        lines.append(f"Unmasked because of keep-types: {join_names(masked.kept_by_type, MOST_NAMES)}")
+    if replaces:
+        lines.append("The replaced tables are dropped, and cannot be brought back.")
+    return lines
