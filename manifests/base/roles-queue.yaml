@@ -37,6 +37,9 @@ subjects:
     name: tiphys-databases
     namespace: tiphys
   - kind: ServiceAccount
+    name: tiphys-deletions
+    namespace: tiphys
+  - kind: ServiceAccount
     name: tiphys-drains
     namespace: tiphys
   - kind: ServiceAccount

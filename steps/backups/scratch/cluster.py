@@ -10,7 +10,6 @@ finalizer would not work, because Oracle's operator overwrites the list of final
 """
 
 import hashlib
-import math
 from collections.abc import Collection, Mapping
 
 from steps.backups.loading.time_zone import defer_time_zone
@@ -22,7 +21,6 @@ from steps.backups.scratch.records import (
 )
 from steps.backups.scratch.spec import scratch_fields, scratch_profiles, source_from_backup
 from steps.clients.kube.api import Object
-from steps.clients.kube.errors import NotFound
 from steps.clients.kube.metadata import Meta
 from steps.clients.kube.owner import owner_of
 from steps.clients.kube.pods import name_of
@@ -32,18 +30,17 @@ from steps.clients.mysql.option_file import merge_settings
 from steps.cluster.locks import journal
 from steps.cluster.locks.cluster_lock import ClusterLock
 from steps.cluster.model import client
-from steps.cluster.model.client import CLUSTER_LABEL, CLUSTERS, Kube
+from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.credentials import root_credentials
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import DRILLS_LABEL, ENVIRONMENT_LABEL
 from steps.cluster.model.labels import SCRATCH_LABEL as LABEL
-from steps.cluster.model.operator.data_volumes import grown_size, is_claim_of, spec_with_size
+from steps.cluster.model.operator.data_volumes import grown_size, spec_with_size
 from steps.cluster.model.operator.foreign_workloads import deletion_hazard
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec.build import with_layers
 from steps.cluster.model.spec.innodbcluster import (
     ClusterRequest,
-    claim_name,
     new_cluster,
     new_password,
     root_secret,
@@ -55,12 +52,12 @@ from steps.cluster.model.spec.profiles import Profiles
 from steps.cluster.model.spec.quota import fit_quota
 from steps.cluster.model.spec.source import SourceSpec
 from steps.cluster.model.spec.taken_names import require_free_names
-from steps.cluster.operations.creation.old_volumes import MOST_SERVERS
-from steps.cluster.operations.creation.startup import StartupWatch, explaining_startup, release_unstarted
+from steps.cluster.operations.creation.startup import StartupWatch, explaining_startup
+from steps.cluster.operations.removal import delete_if_present, own_claims, wait_for_deletion, wait_for_stop
 from steps.cluster.state.waiting import ClusterSnapshot, wait_until
 from steps.core import polling
 from steps.core.declare import option, step, target_options
-from steps.core.errors import Refused, Temporary
+from steps.core.errors import Refused
 from steps.core.log import log
 from steps.core.parameters import OBJECT_NAME
 
@@ -258,27 +255,17 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
             raise Refused(f"The scratch cluster {name} was not removed. {hazard}")
         kube.delete(CLUSTERS, name, uid=found.uid)
         log("scratch-cluster-deletion-started", cluster=name)
-    retry_on_conflict(lambda: release_unstarted(kube, name), f"Scratch cluster {name} could not be released")
-    # Wait for the server pods to stop before deleting their volumes, or the volumes would be recreated.
-    for elapsed in polling.poll(math.inf, interval=0.5):
-        if not (pods := kube.all("pods", f"{CLUSTER_LABEL}={name}")):
-            break
-        # Wait at least for the pods' termination grace period.
-        # The scratch clusters of earlier releases have the operator's default of 120 s.
-        timeout = max(seconds, *(float(pod["metadata"].get("deletionGracePeriodSeconds") or 0) for pod in pods))
-        if elapsed > timeout:
-            raise Temporary(f"{len(pods)} pods of scratch cluster {name} have not stopped in {timeout:.0f} s")
-    claims = [claim for claim in kube.all("persistentvolumeclaims") if _belongs(claim, name)]
+    wait_for_stop(kube, name, seconds)
+    claims = own_claims(kube, name)
     for claim in claims:
-        _delete(kube, "persistentvolumeclaims", name_of(claim))
+        delete_if_present(kube, "persistentvolumeclaims", name_of(claim))
     secret = kube.find("secrets", secret_name(name))
     if secret is not None and Meta(secret).labels.get(LABEL) == workflow:
-        _delete(kube, "secrets", secret_name(name))
+        delete_if_present(kube, "secrets", secret_name(name))
     retry_on_conflict(
         lambda: _remove_finalizer(kube, name), f"The finalizer of scratch cluster {name} could not be removed"
     )
-    if not any(kube.find_cluster(name) is None for _ in polling.poll(seconds, interval=0.5)):
-        raise Temporary(f"Scratch cluster {name} is being deleted, but the operator has not removed its finalizers yet")
+    wait_for_deletion(kube, name, seconds)
     log("scratch-cluster-removed", cluster=name, volumes=len(claims), there_was_one=found is not None)
     return found is not None or bool(claims)
 
@@ -289,18 +276,6 @@ def _remove_finalizer(kube: Kube, name: str) -> None:
     if found and OLD_FINALIZER in (finalizers := Meta(found).finalizers):
         patch = {"metadata": {"finalizers": [finalizer for finalizer in finalizers if finalizer != OLD_FINALIZER]}}
         kube.patch_cluster(name, patch, resource_version=found.resource_version)
-
-
-def _belongs(claim: Object, cluster: str) -> bool:
-    names = {claim_name(cluster, ordinal) for ordinal in range(MOST_SERVERS)}
-    return is_claim_of(claim, cluster) and name_of(claim) in names
-
-
-def _delete(kube: Kube, resource: str, name: str) -> None:
-    try:
-        kube.delete(resource, name)
-    except NotFound:
-        log("object-missing", what=f"{resource}/{name}")
 
 
 def orphans(clusters: Collection[Cluster], phases: Mapping[str, str], over: Collection[str]) -> list[tuple[str, str]]:

@@ -30,8 +30,9 @@ from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import BACKUPS_LABEL
 from steps.cluster.model.move_record import last_move
 from steps.cluster.model.policy.declaration import JOIN_GUARD
-from steps.cluster.model.policy.declared import may_be_on
+from steps.cluster.model.policy.declared import may_be_on, read_declarations
 from steps.cluster.model.resource import Cluster
+from steps.cluster.model.standby_role import role_of
 from steps.cluster.operations.dead_sessions import end_dead_sessions
 from steps.cluster.operations.group_mode import revert
 from steps.cluster.operations.join_guard_event import update_guard_events
@@ -47,6 +48,7 @@ from steps.core.threads import map_in_threads
 from steps.core.timestamps import parse_time
 from steps.drills.faults import partition
 from steps.orchestration import child_runs
+from steps.orchestration.access import end_access, expired_users
 from steps.orchestration.notify.sweep import sweeping
 from steps.orchestration.rollback import step as rollback
 from steps.orchestration.schedules.backups import start_due_backup
@@ -57,6 +59,7 @@ from steps.orchestration.stuck.hung import hung_steps
 from steps.orchestration.stuck.lost import remove_lost_steps, run_of_step
 from steps.orchestration.stuck.unscheduled import unscheduled_drills
 from steps.runbooks.reap import dead_letters
+from steps.runbooks.reap.expired_clusters import due_deletions, start_deletion
 from steps.runbooks.reap.memoized_runs import is_stuck
 from steps.runbooks.reap.run_history import store_records
 lazy from steps.migration.ending import maintain
@@ -92,7 +95,8 @@ def reap(namespace: str) -> ReapOutputs:
     The step also handles dead letters, which record events for which no run could be created. It deletes a dead letter
     if the requested run exists after all, and counts and logs the rest. In parallel, it sends any notifications that
     runs did not send themselves. It also starts the backups that tiphys.dev/backup-schedule asks for, and
-    replaces steps on lost nodes and backups that hang. Finally, it stores the records that `tiphys history` lists.
+    replaces steps on lost nodes and backups that hang. It removes the clusters and accounts whose ttl has ended.
+    Finally, it stores the records that `tiphys history` lists.
     """
     kube = client.connect(namespace)
     errors = ErrorCollector()
@@ -140,6 +144,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None], errors: Er
     reaper.roll_back_journal()
     reaper.end_overdue_multi_primary()
     reaper.remove_scratch_clusters()
+    reaper.delete_expired_clusters()
     reaper.maintain_moves()
     remaining_letters = _prune_letters(kube, found.letters, found.runs, errors)
     # Run slow rollbacks last, so that they do not delay the other cleanups.
@@ -265,7 +270,7 @@ class _Reaper:
                     self.count += 1
 
     def clean_clusters(self, primary_deadline: float) -> None:
-        """Roll back each cluster's stale run unless that is slow, and then clear the cluster's write ledger."""
+        """Roll back each cluster's stale run unless that is slow, and then remove what has ended in its database."""
         for cluster in self.found.clusters:
             with self.errors.collect(cluster=cluster.name):
                 lock = self.found.stale_locks.get(cluster.name)
@@ -277,7 +282,27 @@ class _Reaper:
                 if not scratch_cluster.is_scratch(cluster):  # Drills never run on scratch clusters.
                     # Wait for a primary only if the cluster may still be recovering from a stale run.
                     seconds = max(0.0, primary_deadline - polling.now()) if lock else 0.0
-                    self.count += clear_ledger(self.kube, cluster, seconds)
+                    self._clean_database(cluster, seconds)
+
+    def _clean_database(self, cluster: Cluster, seconds: float) -> None:
+        expired: list[str] = []
+
+        def find_expired(connection: Connection) -> None:
+            expired[:] = expired_users(connection, datetime.now(UTC))
+
+        self.count += clear_ledger(self.kube, cluster, seconds, also=find_expired)
+        if not role_of(cluster).must_be_fenced:  # A standby follows the accounts of its source.
+            for user in expired:
+                end_access(ClusterHandle(self.kube, cluster.name), user)
+                self.count += 1
+
+    def delete_expired_clusters(self) -> None:
+        found = self.found
+        with self.errors.collect(what="expired clusters"):
+            clusters = list(map(read_declarations(self.kube).apply, found.clusters))
+            for name, uid in due_deletions(self.kube, clusters, found.at).items():
+                with self.errors.collect(cluster=name, what="expired cluster"):
+                    self.count += start_deletion(self.kube, name, uid, found.runs, found.at)
 
     def roll_back_journal(self) -> None:
         """Roll back the stale entries that remain in the lock journal, such as those of deleted clusters."""
@@ -434,7 +459,9 @@ def wait_for_pods(kube: Kube, workflows: Collection[str]) -> None:
     log("pods-still-running", pods=running, seconds=PODS_TIMEOUT, what="rolling back anyway")
 
 
-def clear_ledger(kube: Kube, cluster: Cluster, seconds: float) -> int:
+def clear_ledger(
+    kube: Kube, cluster: Cluster, seconds: float, also: Callable[[Connection], None] = lambda _: None
+) -> int:
     """Delete the rows that finished runs left in the write ledger, and return the number of runs cleaned up.
 
     The ledger is the table that test clients write to. Rows marked to be kept are not deleted, and the table is dropped
@@ -442,12 +469,14 @@ def clear_ledger(kube: Kube, cluster: Cluster, seconds: float) -> int:
 
     Args:
         seconds: Time to wait for a primary, which is required to read the ledger.
+        also: Reads something else on the same connection, because finding the primary is the slow part.
 
     Raises:
         Unreachable: The API server does not respond.
     """
 
     def runs_with_rows(connection: Connection) -> list[str] | None:
+        also(connection)
         remove_leftovers(connection)
         return ledger_table.runs(connection) if ledger_table.exists(connection) else None
 

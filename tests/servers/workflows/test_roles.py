@@ -28,10 +28,16 @@ RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, SCHEDULES, DRAINS, GAME_DAYS, CONFIG, UP
     )
 )
 INCIDENTS = "tiphys-incidents"
+DELETIONS = "tiphys-deletions"
 STANDBYS = "tiphys-standbys"
 REBUILDS = "tiphys-rebuilds"
 SET_RESOURCES = "tiphys-resources"
 ACCOUNTS_BY_MODULE = {
+    "backups/masking/key.py": [RUNBOOKS],
+    "backups/masking/rules.py": [RUNBOOKS],
+    "cluster/model/policy/expiry.py": [RUNBOOKS],
+    "cluster/operations/removal.py": [VERIFICATIONS, REAP, UPGRADES, DELETIONS, "tiphys-rehearsals"],
+    "orchestration/access.py": [REAP, "tiphys-databases"],
     "backups/key_record.py": ["tiphys-backups", "tiphys-binlogs", "tiphys-upgrades", "tiphys-reap"],
     "cluster/operations/repair/actions.py": ["tiphys-repairs", REAP],
     "cluster/model/policy/auto_repair.py": [RUNBOOKS, "tiphys-repairs", "tiphys-resizes"],
@@ -192,7 +198,7 @@ ACCOUNTS_BY_MODULE = {
     ],
     "cluster/model/spec/creation.py": [RUNBOOKS, "tiphys-clones"],
     "cluster/model/spec/taken_names.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, "tiphys-clones"],
-    "cluster/model/operator/foreign_workloads.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, REAP, INCIDENTS],
+    "cluster/model/operator/foreign_workloads.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, REAP, INCIDENTS, DELETIONS],
     "cluster/operations/repair/failed_rejoin.py": ["tiphys-repairs"],
     "cluster/model/spec/profiles.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, "tiphys-clones"],
     "cluster/operations/creation/startup.py": [RUNBOOKS, VERIFICATIONS, UPGRADES, REAP, "tiphys-clones"],
@@ -299,7 +305,7 @@ VARIABLES = {
     ],
     ("backups/catalog/foreign_dumps", "PLURAL"): ["mysqlbackups"],
     ("runbooks/backup/operator/backup", "resource"): ["mysqlbackups", "secrets"],
-    ("backups/scratch/cluster", "resource"): ["persistentvolumeclaims", "secrets"],
+    ("cluster/operations/removal", "resource"): ["persistentvolumeclaims", "secrets"],
 }
 """Resource types for the Kubernetes calls that pass the type in a variable instead of a string literal.
 
@@ -367,7 +373,7 @@ HANDLE_METHODS = {
 }
 """The methods of ClusterHandle, and those of the client that they call. Their requests count for the calling module."""
 
-VERBS = {"get": "GET x", "find": "GET x", "all": "GET ", "create": "POST ", "delete": "DELETE x"}
+VERBS = {"get": "GET x", "find": "GET x", "all": "GET ", "each": "GET ", "create": "POST ", "delete": "DELETE x"}
 VERBS |= dict.fromkeys(("patch", "label", "annotate"), "PATCH x")
 
 

@@ -301,8 +301,9 @@ def test_webhook_parameters_are_the_released_ones() -> None:
     lines = (PROJECT / "tests/data/released-webhook-parameters.txt").read_text().splitlines()
     expected: dict[str, Any] = {name: parameters for name, *parameters in map(str.split, lines)}
     size = ["cpu", "memory", "storage-class", "profile"]
-    expected["restore"] += ["dry-run", *size]
-    expected["deploy-cluster"] += [*size, "dry-run"]
+    expected["restore"] += ["dry-run", *size, "mask", "ttl"]
+    expected["deploy-cluster"] += [*size, "dry-run", "ttl"]
+    expected["delete-cluster"] = ["cluster", "dry-run", "accept"]
     expected["deploy-cluster"].insert(expected["deploy-cluster"].index("timeout-seconds"), "drills")
     expected["backup"].append("keep-days")
     expected["switch-primary"] += ["off-node", "max-pause-seconds"]

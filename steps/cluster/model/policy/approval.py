@@ -8,6 +8,7 @@ from steps.cluster.model.client import Kube
 from steps.cluster.model.policy import approved_plan, protection
 from steps.cluster.model.policy.declared import read_declarations, with_declared
 from steps.cluster.model.policy.production import is_production
+from steps.cluster.model.resource import Cluster
 from steps.core.declare import TargetOptions, parameter
 from steps.core.text import wrapped
 
@@ -36,7 +37,7 @@ class Approval:
     @classmethod
     def of_preflight(cls, kube: Kube, options: TargetOptions, asks: Asks = Asks.IN_PRODUCTION) -> Approval:
         """For the step before a runbook's own form. Raise Refused if the cluster may be declared as production."""
-        cluster = kube.cluster(options.cluster)
+        cluster = kube.find_cluster(options.cluster) or Cluster(metadata={"name": options.cluster})
         if asks is Asks.IF_PROTECTED:
             applies = read_declarations(kube).may_protect(cluster)
         else:

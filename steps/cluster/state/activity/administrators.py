@@ -1,15 +1,17 @@
-"""Finds the clients that can lose writes if the primary's pod is deleted without a switchover.
+"""Finds the clients that lose writes if a cluster is deleted, or the primary's pod without a switchover.
 
 MySQL Shell briefly turns `super_read_only` off on a member that it has removed. `read_only` does not bind an
 administrator, whose writes then become errant transactions.
 """
+
+from collections.abc import Collection
 
 from steps.clients.mysql.connection import Connection, Credentials, query
 from steps.cluster.state.activity.load import OWN_SESSIONS_SQL
 from steps.cluster.state.activity.model import NAMED_SESSIONS, printable
 from steps.cluster.state.activity.read import activity_session
 from steps.cluster.state.operator.accounts import ARCHIVER, is_internal
-from steps.cluster.state.topology import Topology
+from steps.cluster.state.topology import Member, Topology
 from steps.core.polling import poll
 from steps.core.text import join_names
 
@@ -37,8 +39,6 @@ WHERE connection_type IS NOT NULL AND processlist_id <> CONNECTION_ID() AND proc
 def administrator_refusals(topology: Topology, credentials: Credentials) -> list[str]:
     """Return a refusal if a client is connected to the primary as an administrator.
 
-    A short session without a default schema, such as that of a health check, does not count.
-
     Raises:
         StepError: The primary's sessions cannot be read.
     """
@@ -46,17 +46,30 @@ def administrator_refusals(topology: Topology, credentials: Credentials) -> list
         return []
     with activity_session(topology.primary, credentials) as connection:
         administrators = {user for (user,) in query(connection, _ADMINISTRATORS)}
-        users = {user for user in administrators if user != ARCHIVER and not is_internal(user)}
-        readings = [_sessions_of(connection, users) for _ in poll(WATCH_SECONDS, interval=0.1)]
-    lasting = readings[0].keys() & readings[-1].keys()
-    with_schema = {session for reading in readings for session, has_schema in reading.items() if has_schema}
-    if not (sessions := sorted(lasting | with_schema)):
+        sessions = _watch(connection, administrators)
+    if not sessions:
         return []
     return [
         f"writes of an administrator can be lost when the pod {topology.primary.pod} is deleted, and it has "
         f"{join_names(sessions, NAMED_SESSIONS)}: disconnect those clients, or give them an account without SUPER and "
         "CONNECTION_ADMIN, such as one from create-database"
     ]
+
+
+def application_sessions(member: Member, credentials: Credentials, operator_accounts: Collection[str]) -> list[str]:
+    """Describe the sessions on a member that are neither the operator's nor those of Tiphys."""
+    with activity_session(member, credentials) as connection:
+        users = {user for (user,) in query(connection, "SELECT CAST(user AS CHAR) FROM mysql.user")}
+        return _watch(connection, users, operator_accounts)
+
+
+def _watch(connection: Connection, users: set[str], operator_accounts: Collection[str] = ()) -> list[str]:
+    """A short session without a default schema, such as that of a health check, does not count."""
+    users = {user for user in users if user != ARCHIVER and not is_internal(user, operator_accounts)}
+    readings = [_sessions_of(connection, users) for _ in poll(WATCH_SECONDS, interval=0.1)]
+    lasting = readings[0].keys() & readings[-1].keys()
+    with_schema = {session for reading in readings for session, has_schema in reading.items() if has_schema}
+    return sorted(lasting | with_schema)
 
 
 def _sessions_of(connection: Connection, users: set[str]) -> dict[str, bool]:

@@ -11,8 +11,9 @@ from steps.clients.mysql.connection import SERVER_PORT, query, quoted, session
 from steps.cluster.model.client import Kube
 from steps.cluster.state.operator.accounts import ARCHIVER
 from steps.core import advice
-from steps.core.errors import BadParameters, Refused, StepError
+from steps.core.errors import BadParameters, Refused, StepError, Temporary
 from steps.runbooks.create_database import step
+from steps.runbooks.reap.step import reap
 from steps.runbooks.rotate_credentials import servers
 from steps.runbooks.rotate_credentials import step as rotation
 from tests.help import PROJECT
@@ -23,6 +24,7 @@ from tests.help.local.apiserver import object_of
 from tests.help.mysql.group import ROOT, THREE
 from tests.help.mysql.login import login_as
 from tests.help.mysql.login_loop import accepts, login_loop
+from tests.help.scenarios.platform_run import wait_for
 
 pytestmark = pytest.mark.both_versions
 SECRET = "demo-my-app-db"
@@ -305,3 +307,54 @@ def test_similar_names_get_their_own_secrets_and_a_new_database_is_named(kube):
     assert first.secret == SECRET != second.secret and "my_app was created" in second.summary
     assert works(login(kube)) and works(login(kube, second.secret))
     assert create().secret == second.secret and "was created" not in create(access="read").summary
+
+
+@pytest.mark.slow
+def test_reader_has_several_schemas_and_the_read_only_port(kube):
+    sql("CREATE DATABASE a", "CREATE DATABASE b_1", "CREATE DATABASE c", "CREATE DATABASE other")
+    refused(kube, "there is no database typo", database="a,typo", access="read")
+    create(database="a,b_1", access="read", user="analyst")
+    create(database="c", access="read", user="analyst")
+    analyst = login(kube, "demo-analyst-db")
+    assert {"a", "b_1", "c"} == {name for (name,) in sql("SHOW DATABASES", login=analyst) if "schema" not in name}
+    assert kube.secret("demo-analyst-db")["port"] == "6447"
+    create(database="a", access="write", user="analyst")
+    assert login(kube, "demo-analyst-db") == analyst and kube.secret("demo-analyst-db")["port"] == "6446"
+    refused(kube, "belongs to the database a", database="other", access="read", user="analyst")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("defines_view", [False, True])
+def test_removal_ends_the_sessions_and_keeps_the_data(kube, defines_view):
+    create()
+    owner = login(kube)
+    sql("CREATE TABLE my_app.t (id INT PRIMARY KEY)", login=owner)
+    sql(f"CREATE DEFINER = {'my_app' if defines_view else 'CURRENT_USER'} VIEW my_app.v AS TABLE my_app.t")
+    everywhere("DO 0")
+    refused(kube, "only a new account can be made temporary", ttl="1h")
+    with pytest.raises(Temporary), session(THREE[2], SERVER_PORT, owner) as connection:
+        create(remove=True)
+        query(connection, "SELECT 1")
+    assert not works(owner) and not kube.find("secrets", SECRET) and sql("TABLE my_app.v") == []
+    assert len(sql("SELECT 1 FROM mysql.user WHERE user = 'my_app'")) == defines_view
+    assert "Nothing was changed" in create(remove=True).summary
+    create()
+    assert works(login(kube)) and not works(owner)
+    sql("CREATE USER person")
+    refused(kube, "did not create person", remove=True, user="person")
+
+
+@pytest.mark.slow
+def test_reap_removes_an_account_only_after_its_time(kube):
+    create(ttl="1s")
+    create(ttl="1s", user="extended")
+    create(ttl="1h", user="extended")
+    create(ttl="1s", user="extended")
+    temporary = login(kube)
+
+    def is_removed():
+        reap.function("tiphys")
+        return not kube.find("secrets", SECRET)
+
+    wait_for(is_removed, "the removal", 30)
+    assert not works(temporary) and works(login(kube, "demo-extended-db"))

@@ -156,7 +156,7 @@ def test_run_that_reuses_the_answer_of_another_is_refused(cluster, name, outputs
 
 @pytest.mark.parametrize("name", NEW_GATES)
 def test_denied_run_fails_without_working(cluster: Cluster, name: str) -> None:
-    assert answer(cluster.submit(name), "NO").phase == "Failed"
+    assert answer(cluster.submit(name, dry_run="false"), "NO").phase == "Failed"
     assert cluster.worked == []
 
 

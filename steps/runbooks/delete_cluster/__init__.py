@@ -1,0 +1,1 @@
+"""The delete-cluster runbook."""

@@ -1,0 +1,19 @@
+"""The declaration of `delete-cluster`. It needs no rollback, because another run finishes an interrupted one."""
+
+from steps.core.runbook import PREFLIGHT, Declaration
+
+RUNBOOK = Declaration(
+    name="delete-cluster",
+    changes=("data",),
+    dry_run=PREFLIGHT,
+    account="tiphys-deletions",
+    webhook=("cluster", "dry-run", "accept"),
+    # The step limits an event to temporary clusters by the run's trigger, and a delegate's run has none.
+    not_delegated=("dry-run",),
+    on_standby=True,
+)
+
+STEPS = {
+    "check-deletion": ("steps.runbooks.delete_cluster.step:check_deletion", "Check that a cluster may be deleted."),
+    "delete-cluster": ("steps.runbooks.delete_cluster.step:delete_cluster", "Delete a cluster with its volumes."),
+}
