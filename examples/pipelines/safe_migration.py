@@ -1,4 +1,4 @@
-"""Keeps a backup, tries a migration on a restored copy, and only then runs it on production.
+"""Keeps a backup, rehearses a migration on it, and only after a PASS runs it on production.
 
 `python safe_migration.py` prints the WorkflowTemplate. safe-migration.yaml is the same in YAML.
 """
@@ -8,8 +8,8 @@ from hera.workflows.models import Capabilities, PodSecurityContext, SeccompProfi
 
 IMAGE = "registry.invalid/tiphys/step:0.10.0"
 CLUSTER = "{{workflow.parameters.cluster}}"
-COPY = "copy-{{=split(workflow.uid, '-')[0]}}"
-ROUTER = "$({{=upper(replace(inputs.parameters.cluster, '-', '_'))}}_SERVICE_HOST)"
+REHEARSED = ("cluster", "sql", "database", "max-write-downtime-seconds")
+ROUTER = "$({{=upper(replace(workflow.parameters.cluster, '-', '_'))}}_SERVICE_HOST)"
 LOGIN = ("user", "password", "database")
 
 # Pod Security `restricted` and quotas need these settings, also for the two containers that Argo adds.
@@ -46,25 +46,11 @@ from mysql.connector import connect
 login = {key: environ[key] for key in ("user", "password", "database")}
 with connect(host=environ["ROUTER"], port=6446, autocommit=True, use_pure=True, **login) as connection:
     cursor = connection.cursor(buffered=True)
+    # While a statement waits for a table's lock, every later query on that table waits behind it.
+    cursor.execute("SET SESSION lock_wait_timeout = 2, innodb_lock_wait_timeout = 2")
     cursor.execute(environ["SQL"])
     while cursor.nextset():  # A later statement's error is raised only when its result is read.
         pass
-"""
-
-REMOVE_COPY = """\
-import sys
-from steps.api import connect_kube, poll
-
-namespace, copy = sys.argv[1:]
-kube, selector = connect_kube(namespace), f"mysql.oracle.com/cluster={copy}"
-if kube.find("innodbclusters", copy):
-    kube.delete("innodbclusters", copy)
-if all(kube.find("innodbclusters", copy) or kube.all("pods", selector) for _ in poll(600, interval=2)):
-    sys.exit(f"{copy} is still being deleted. Afterwards, delete its volumes and the Secret {copy}-root.")
-for claim in kube.all("persistentvolumeclaims", selector):
-    kube.delete("persistentvolumeclaims", claim["metadata"]["name"])
-if kube.find("secrets", f"{copy}-root"):
-    kube.delete("secrets", f"{copy}-root")
 """
 
 
@@ -75,21 +61,22 @@ def call(runbook: str, arguments: dict[str, str]) -> Step:
 with WorkflowTemplate(
     name="safe-migration",
     entrypoint="main",
-    on_exit="remove-copy",
-    arguments=[Parameter(name="cluster"), Parameter(name="secret"), Parameter(name="sql")],
+    arguments=[
+        Parameter(name="cluster"),
+        Parameter(name="secret"),
+        Parameter(name="sql"),
+        Parameter(name="database", value=""),
+        Parameter(name="max-write-downtime-seconds", value="2"),
+    ],
 ) as template:
     with Steps(name="main"):
         call("backup", {"cluster": CLUSTER, "keep-days": "30", "note": "before {{workflow.name}}"})
-        new_cluster = {"cluster": COPY, "create": "true", "like": "backup", "servers": "1", "routers": "1"}
-        backup = "{{steps.backup.outputs.parameters.backup}}"
-        call("restore", {**new_cluster, "backup": backup, "keep-events-disabled": "true"})
-        Step(name="on-copy", template="migrate", arguments={"cluster": COPY})
-        Step(name="on-production", template="migrate", arguments={"cluster": CLUSTER})
+        passed = {name: f"{{{{workflow.parameters.{name}}}}}" for name in REHEARSED}
+        call("rehearse-migration", {**passed, "backup": "{{steps.backup.outputs.parameters.backup}}"})
+        Step(name="on-production", template="migrate")
 
-    # Replace the image and the command with your tool. It must connect to ROUTER: the Secret's host is production.
     Container(
         name="migrate",
-        inputs=[Parameter(name="cluster")],
         service_account_name="migrations",
         image=IMAGE,
         command=["python", "-c", MIGRATE],
@@ -99,14 +86,6 @@ with WorkflowTemplate(
             Env(name="SQL", value="{{=replace(workflow.parameters.sql, '$', '$' + '$')}}"),
             *(SecretEnv(name=key, secret_name="{{workflow.parameters.secret}}", secret_key=key) for key in LOGIN),
         ],
-        **RESTRICTED,
-    )
-    Container(
-        name="remove-copy",
-        service_account_name="tiphys-verifications",
-        image=IMAGE,
-        command=["python", "-c", REMOVE_COPY],
-        args=["{{workflow.namespace}}", COPY],
         **RESTRICTED,
     )
 

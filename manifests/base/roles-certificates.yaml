@@ -44,6 +44,9 @@ subjects:
     name: tiphys-databases
     namespace: tiphys
   - kind: ServiceAccount
+    name: tiphys-deletions
+    namespace: tiphys
+  - kind: ServiceAccount
     name: tiphys-drains
     namespace: tiphys
   - kind: ServiceAccount
@@ -57,6 +60,9 @@ subjects:
     namespace: tiphys
   - kind: ServiceAccount
     name: tiphys-rebuilds
+    namespace: tiphys
+  - kind: ServiceAccount
+    name: tiphys-rehearsals
     namespace: tiphys
   - kind: ServiceAccount
     name: tiphys-repairs

@@ -106,7 +106,7 @@ class Platform:
     def kubectl(self, *arguments, stdin=None):
         return self.call(require("kubectl"), *arguments, stdin=stdin)
 
-    def submit(self, template: str, **parameters: object) -> str:
+    def submit(self, template: str, /, **parameters: object) -> str:
         """Submit a template and return the run's name without waiting.
 
         A new cluster gets `FOR_TESTS`. To get the product's defaults, set those parameters to `keep`. A backup is not
@@ -172,11 +172,11 @@ class Platform:
 
         return eventually(finished, f"{name} to finish", timeout, interval=self.poll_seconds)
 
-    def run(self, template: str, timeout: float = 600, **parameters: object) -> Finished:
+    def run(self, template: str, /, timeout: float = 600, **parameters: object) -> Finished:
         """Submit a template and return the finished run, even if it failed."""
         return self.ended(self.submit(template, **parameters), timeout)
 
-    def succeeds(self, template: str, timeout: float = 600, **parameters: object) -> Finished:
+    def succeeds(self, template: str, /, timeout: float = 600, **parameters: object) -> Finished:
         """Run a template and assert that it succeeds. The failure message includes the logs."""
         done = self.run(template, timeout, **parameters)
         assert done.phase == "Succeeded", f"{done.name} {done.phase}:\n{self.logs(done)}"

@@ -40,6 +40,8 @@ WITHOUT_MYSQL = {
 """The runbooks that only start other runs, send messages or change the bucket."""
 WITH_TWO_SITES = {"create-standby", "demote-cluster", "follow-archive", "promote-standby"}
 """The runbooks that tests/scenarios/standby runs beside the application."""
+LEAVE_NO_CLUSTER = {"delete-cluster"}
+"""The runbooks after which there is no cluster to check. tests/scenarios/e2e/test_copies.py has their cases."""
 
 
 def no_member(_subject):
@@ -133,6 +135,13 @@ def verify_backup(runs):
         runs.run("verify-backup", {"backup": name, "compare": "source"})
 
 
+def rehearse_migration(runs):
+    with runs.beside_application():
+        name = checked_backup(runs)
+        migration = {"database": runs.subject.shop.schema, "sql": "CREATE TABLE rehearsed (id INT PRIMARY KEY)"}
+        runs.run("rehearse-migration", {"backup": name, **migration})
+
+
 def restore(runs):
     """Replace the table that the application locks."""
     with runs.beside_application():
@@ -215,6 +224,7 @@ SPECIAL = {
     "backup": partial(backup, method="tiphys"),
     "backup:operator": operator_backup,
     "backup:physical": partial(backup, method="physical"),
+    "backup+rehearse-migration": rehearse_migration,
     "backup+restore": restore,
     "backup+archive-binlogs+schedule-binlogs-once+verify-backup": verify_backup,
     # The application's own locks can last long enough to be a critical stall.
@@ -234,7 +244,9 @@ def runbooks_of(cases):
 
 def other_cases():
     """Return all cases that are not in `MEASURING`."""
-    remaining = declarations().keys() - WITHOUT_MYSQL - WITH_TWO_SITES - runbooks_of(MEASURING | SPECIAL)
+    remaining = (
+        declarations().keys() - WITHOUT_MYSQL - WITH_TWO_SITES - LEAVE_NO_CLUSTER - runbooks_of(MEASURING | SPECIAL)
+    )
     return SPECIAL | {runbook: usual(runbook) for runbook in remaining}
 
 

@@ -93,6 +93,14 @@ def deploy_cluster(subject, cleanup):
     return Situation({"servers": 1, "routers": 1}, lambda: new.everywhere("SELECT 1") == [[(1,)]], subject=new)
 
 
+def delete_cluster(subject, cleanup):
+    new = deploy_cluster(subject, cleanup).subject
+    new.platform.succeeds("deploy-cluster", cluster=new.name, servers=1, routers=1, mycnf=UNSYNCED)
+    return Situation(
+        {"accept": "applications"}, lambda: not new.kube.find_cluster(new.name), reverts=False, subject=new
+    )
+
+
 def import_sql(subject, cleanup):
     schema = f"imported{next(unused_numbers)}"
     script = f"CREATE TABLE t (id INT PRIMARY KEY);\nINSERT INTO t VALUES {VALUES};\n"
@@ -288,6 +296,7 @@ SITUATIONS = {
     "create-database": create_database,
     "create-standby": create_standby,
     "cut-over": cut_over,
+    "delete-cluster": delete_cluster,
     "demote-cluster": demote_cluster,
     "deploy-cluster": deploy_cluster,
     "failover-drill": lambda *_: Situation({"fault": "partition", "hold-seconds": 15, **QUICK_DRILL}),

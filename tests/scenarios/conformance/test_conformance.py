@@ -12,6 +12,7 @@ from steps.core.errors import Refused
 from steps.core.runbook import declarations
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.workflows.rendered_templates import built
+from tests.scenarios.conformance.busy_cases import LEAVE_NO_CLUSTER
 from tests.scenarios.conformance.conformance_case import exit_codes, nodes, rollback_pods
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS, WORK_TABLES
 
@@ -54,12 +55,12 @@ def test_dry_run_changes_nothing(case):
         assert done.next[0]["risk"] == risk
 
 
-@runbooks(lambda declaration: declaration.needs_approval)
+@runbooks(lambda declaration: declaration.needs_approval and declaration.name not in LEAVE_NO_CLUSTER)
 def test_run_does_what_is_declared_and_can_be_repeated(case):
     case.assert_repetition_is_harmless(case.assert_done(case.run()))
 
 
-@runbooks(lambda declaration: declaration.needs_approval)
+@runbooks(lambda declaration: declaration.needs_approval and declaration.name not in LEAVE_NO_CLUSTER)
 def test_killed_step_is_resumed_or_rolled_back(case):
     case.assert_resumed_or_rolled_back(case.kill())
 

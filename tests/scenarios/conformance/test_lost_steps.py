@@ -14,10 +14,12 @@ from steps.core.runbook import declarations
 from steps.core.timestamps import format_time
 from tests.help.scenarios.local_platform import local_platform
 from tests.help.scenarios.platform_run import wait_for
+from tests.scenarios.conformance.busy_cases import LEAVE_NO_CLUSTER
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS
 from tiphys.local.kubelet.node_loss import LOST_AT
 
 RUNBOOKS = ["backup", *(name for name, declaration in declarations().items() if declaration.needs_approval)]
+RUNBOOKS = [name for name in RUNBOOKS if name not in LEAVE_NO_CLUSTER]
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3 * RUN_SECONDS), pytest.mark.parametrize("runbook", RUNBOOKS)]
 
 NODE = "node-4"

@@ -13,6 +13,7 @@ from steps.cluster.model.policy.declaration import JOIN_GUARD
 from steps.core.runbook import declarations
 from tests.help.workflows.rendered_templates import built
 from tests.scenarios.conformance.busy_cases import (
+    LEAVE_NO_CLUSTER,
     SEEDS_FOR_ALL_CASES,
     WITH_TWO_SITES,
     WITHOUT_MYSQL,
@@ -28,7 +29,7 @@ SEEDS = [int(seed) for seed in os.environ.get("TIPHYS_SOAK_SEEDS", "").replace("
 
 def test_seeds_cover_every_runbook_and_each_measures_downtime():
     shares = [runbooks_of(share_of(seed)) for seed in ALL_SEEDS]
-    assert set().union(*shares) == declarations().keys() - WITHOUT_MYSQL - WITH_TWO_SITES
+    assert set().union(*shares) == declarations().keys() - WITHOUT_MYSQL - WITH_TWO_SITES - LEAVE_NO_CLUSTER
     assert not [name for name in WITHOUT_MYSQL if declarations()[name].needs_approval]
     for share in shares:
         assert any("'globalName': 'write-downtime-seconds'" in str(built(name)) for name in share), share

@@ -17,7 +17,14 @@ from tests.help.mysql.server_state import differences
 from tests.help.s3.second_bucket import local_second_bucket
 from tests.help.scenarios.platform_run import wait_for
 from tests.help.scenarios.two_sites import Site
-from tests.scenarios.conformance.busy_cases import MEASURING, WITH_TWO_SITES, move_application, other_cases, runbooks_of
+from tests.scenarios.conformance.busy_cases import (
+    LEAVE_NO_CLUSTER,
+    MEASURING,
+    WITH_TWO_SITES,
+    move_application,
+    other_cases,
+    runbooks_of,
+)
 from tests.scenarios.conformance.busy_runs import BusyRuns
 from tests.scenarios.conformance.conformance_cluster import RUN_SECONDS, Subject
 from tests.scenarios.conformance.conformance_situations import SITUATIONS
@@ -130,7 +137,7 @@ def second_site_of(reusable):
 
 
 def test_cases_cover_every_runbook_that_changes_a_cluster():
-    assert runbooks_of([*CASES, MOVE]) >= CHANGING - WITH_TWO_SITES
+    assert runbooks_of([*CASES, MOVE]) >= CHANGING - WITH_TWO_SITES - LEAVE_NO_CLUSTER
 
 
 @pytest.mark.soak

@@ -56,9 +56,10 @@ def test_migration_reaches_production_only_if_it_works_on_the_copy(runs, platfor
     secret = platform.succeeds("create-database", cluster=subject.name, database=schema).outputs["secret"]
     subject.shop.commit(f"CREATE TABLE {schema}.emails (id INT PRIMARY KEY, email CHAR(1))")
     subject.shop.commit(f"INSERT INTO {schema}.emails VALUES (1, 'a'), (2, 'a')")
+    rehearsal = {"database": schema, "max_write_downtime_seconds": 300}
     with runs.beside_application():
         failed, done = (
-            platform.run("safe-migration", RUN_SECONDS, cluster=subject.name, secret=secret, sql=sql)
+            platform.run("safe-migration", RUN_SECONDS, cluster=subject.name, secret=secret, sql=sql, **rehearsal)
             for sql in ("ALTER TABLE emails ADD UNIQUE (email)", 'ALTER TABLE emails ADD `a "b` INT')
         )
     assert failed.phase == "Failed" and "Duplicate entry" in platform.logs(failed), platform.logs(failed)
@@ -66,15 +67,7 @@ def test_migration_reaches_production_only_if_it_works_on_the_copy(runs, platfor
     assert done.phase == "Succeeded", platform.logs(done)
     assert all(subject.everywhere(f"SHOW COLUMNS FROM {schema}.emails LIKE 'a \"b'"))
     assert {f"before {failed.name}", f"before {done.name}"} <= set(notes(subject))
-
-    copies = [f"copy-{each.workflow['metadata']['uid'][:8]}" for each in (failed, done)]
-
-    def remains():
-        kinds = ("innodbclusters", "pods", "persistentvolumeclaims", "secrets")
-        names = [name_of(each) for kind in kinds for each in platform.kube.all(kind)]
-        return [name for name in names if any(copy in name for copy in copies)]
-
-    wait_for(lambda: not remains(), f"the removal of {remains()}", 60)
+    assert not platform.kube.clusters("tiphys.dev/scratch")
 
 
 def start_gate(platform, subject):

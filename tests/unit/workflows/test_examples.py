@@ -117,7 +117,7 @@ def all_pods():
 
 def test_example_pods_meet_the_restricted_pod_security_level_and_a_quota():
     found = list(all_pods())
-    assert len(found) == 9
+    assert len(found) == 8
     for file, spec in found:
         context = spec["securityContext"]
         assert context["runAsNonRoot"] is True and context.get("runAsUser") != 0, file

@@ -1,0 +1,1 @@
+"""The rehearse-migration runbook."""
