@@ -8,7 +8,9 @@ from typing import Any
 from steps.backups.binlogs.archive.spans import Span
 from steps.clients.kube.api import Object
 from steps.cluster.health.finding import UNKNOWN
+from steps.cluster.model.policy.expiry import expiry_of
 from steps.cluster.model.resource import Cluster
+from steps.core.documents import lookup
 
 MISSING = "missing"
 """Health status of a cluster that is listed in the tiphys-clusters ConfigMap but has no InnoDBCluster."""
@@ -56,6 +58,15 @@ class Row:
     standby: dict[str, Any] | None = None
     as_of: datetime | None = None
 
+    @property
+    def version(self) -> str:
+        """The MySQL version in the spec, or else the one that the operator has chosen."""
+        return str(lookup(self.resource, "spec", "version") or lookup(self.resource, "status", "version") or "")
+
+    @property
+    def expires(self) -> datetime | None:
+        return expiry_of(self.resource) if self.resource else None
+
     def mark_unknown(self, reason: object, *fields: str) -> None:
         self.unknown.update(fields)
         self.notes.append(str(reason))
@@ -72,10 +83,12 @@ class Row:
         return {
             "namespace": self.namespace,
             "cluster": self.cluster or None,
+            "version": self.version or None,
             "health": _values(self.health, "status", "run"),
             **{name: UNKNOWN if name in self.unknown else value for name, value in details.items()},
             "notes": list(dict.fromkeys(self.notes)),
             **({"next_backup": _iso(self.next_backup)} if self.next_backup else {}),
+            **({"expires": _iso(self.expires)} if self.expires else {}),
             **({"as_of": _iso(self.as_of)} if self.as_of else {}),
             **({"standby": self.standby} if self.standby else {}),
             **({"move": self.move} if self.move else {}),

@@ -9,7 +9,7 @@ from steps.core.text import WIDTH, wrapped
 from tiphys.fleet.row import Result, Row
 from tiphys.runs.backups import age
 
-HEADINGS = ("HEALTH", "BACKUP", "VERIFIED", "RECOVERABLE", "DRILL")
+HEADINGS = ("MYSQL", "HEALTH", "BACKUP", "VERIFIED", "RECOVERABLE", "DRILL")
 LEGEND = "Times are ages. HEALTH is as of the last check, or as the operator reports now."
 
 
@@ -28,10 +28,16 @@ def lines(rows: Sequence[Row], notes: Sequence[str], now: datetime, *, with_name
         table.append("  ".join(map(str.ljust, (name, *line), (name_width, *widths), strict=True)).rstrip())
     subjects: dict[str, list[str]] = {}
     for name, row in zip(names, rows, strict=True):
-        for note in dict.fromkeys(row.notes):
+        for note in dict.fromkeys([*_expiry(row, now), *row.notes]):
             subjects.setdefault(note, []).append(name)
     texts = [*notes, *(f"{first(affected)}: {note}" for note, affected in subjects.items())]
     return [*table, "", LEGEND, *([""] if texts else []), *(line for text in texts for line in wrapped(text))]
+
+
+def _expiry(row: Row, now: datetime) -> list[str]:
+    if row.expires is None:
+        return []
+    return [f"expires in {age(now, row.expires)}" if row.expires > now else "has expired, and will be deleted"]
 
 
 def _cells(row: Row, now: datetime) -> tuple[str, ...]:
@@ -42,7 +48,8 @@ def _cells(row: Row, now: datetime) -> tuple[str, ...]:
         "recoverable": f"{age(span.begin, now)} to {age(span.end, now)}" if span else "none",
         "drill": _result(row.drill, now),
     }
-    return _result(row.health, now), *(UNKNOWN if name in row.unknown else text for name, text in details.items())
+    shown = (UNKNOWN if name in row.unknown else text for name, text in details.items())
+    return row.version or "-", _result(row.health, now), *shown
 
 
 def _result(result: Result | None, now: datetime) -> str:

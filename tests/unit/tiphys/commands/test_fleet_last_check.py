@@ -44,7 +44,7 @@ def row_of(*runs):
 )
 def test_backup_and_verification(times, cells):
     table = lines([row_of(check(1, *times))], [], NOW, with_namespace=False)
-    assert table[1].split()[2:-2] == cells.split()
+    assert table[1].split()[3:-2] == cells.split()
 
 
 def test_newest_check_with_metrics_of_the_cluster_is_used():
