@@ -19,7 +19,9 @@ resources:
   - roles-checks.yaml
   - roles-compare-members.yaml
   - roles-create-database.yaml
+  - roles-delete-cluster.yaml
   - roles-queue.yaml
+  - roles-rehearse-migration.yaml
   - roles-repair-cluster.yaml
   - roles-resize-storage.yaml
   - roles-rotate-credentials.yaml
@@ -47,6 +49,7 @@ resources:
   - workflows/create-standby.yaml
   - workflows/cut-over.yaml
   - workflows/daily-prune-backups.yaml
+  - workflows/delete-cluster.yaml
   - workflows/demote-cluster.yaml
   - workflows/deploy-cluster.yaml
   - workflows/dispatch-alerts.yaml
@@ -71,6 +74,7 @@ resources:
   - workflows/reap.yaml
   - workflows/rebuild-member.yaml
   - workflows/recover-table.yaml
+  - workflows/rehearse-migration.yaml
   - workflows/repair-cluster.yaml
   - workflows/resize-storage.yaml
   - workflows/restore.yaml

@@ -60,13 +60,23 @@ spec:
       maxPayloadSize: 65536
       method: POST
       port: "12000"
+    delete-cluster:
+      authSecret:
+        name: tiphys-webhook
+        key: token
+      endpoint: /delete-cluster
+      filter:
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["accept", "cluster"])'
+      maxPayloadSize: 65536
+      method: POST
+      port: "12000"
     deploy-cluster:
       authSecret:
         name: tiphys-webhook
         key: token
       endpoint: /deploy-cluster
       filter:
-        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "cpu", "drills", "memory", "profile", "routers", "servers", "storage", "storage-class", "timeout-seconds", "version"])'
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["cluster", "cpu", "drills", "memory", "profile", "routers", "servers", "storage", "storage-class", "timeout-seconds", "ttl", "version"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"
@@ -144,7 +154,7 @@ spec:
         key: token
       endpoint: /restore
       filter:
-        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["accept-missing", "backup", "before-gtid", "clone", "cluster", "cpu", "create", "from-cluster", "invisible-key", "keep-events-disabled", "memory", "parallel", "profile", "routers", "schemas", "servers", "skip-gtid", "storage", "storage-class", "tables", "timeout-seconds", "until", "until-gtid", "version"])'
+        expression: 'type(body) != ''map'' || all(keys(body), body[#] != nil || # in ["accept-missing", "backup", "before-gtid", "clone", "cluster", "cpu", "create", "from-cluster", "invisible-key", "keep-events-disabled", "mask", "memory", "parallel", "profile", "routers", "schemas", "servers", "skip-gtid", "storage", "storage-class", "tables", "timeout-seconds", "ttl", "until", "until-gtid", "version"])'
       maxPayloadSize: 65536
       method: POST
       port: "12000"

@@ -483,6 +483,8 @@ spec:
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--mask={{=replace(inputs.parameters['mask'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--clone={{=replace(inputs.parameters['clone'], '$', '$' + '$')}}"
@@ -708,6 +710,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: version
           - name: servers
           - name: clone
@@ -880,6 +884,7 @@ spec:
           - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1095,6 +1100,7 @@ spec:
           - name: memory
           - name: storage-class
           - name: profile
+          - name: ttl
           - name: request
             value: ''
           - name: can-ask
@@ -1163,6 +1169,7 @@ spec:
           - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1378,6 +1385,7 @@ spec:
           - name: memory
           - name: storage-class
           - name: profile
+          - name: ttl
           - name: request
             value: ''
           - name: can-ask
@@ -1443,6 +1451,7 @@ spec:
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1517,6 +1526,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: request
             value: ''
           - name: can-ask
@@ -1648,6 +1658,8 @@ spec:
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--mask={{=replace(inputs.parameters['mask'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--create={{=replace(inputs.parameters['create'], '$', '$' + '$')}}"
           - "--replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}"
           - "--parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}"
@@ -1869,6 +1881,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: create
           - name: replace
           - name: parallel
@@ -2120,6 +2134,10 @@ spec:
                   value: "false"
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: mask
+                  value: ''
+                - name: ttl
+                  value: ''
                 - name: version
                   value: '{{workflow.parameters.version}}'
                 - name: servers
@@ -2180,6 +2198,8 @@ spec:
                   value: '{{workflow.parameters.storage-class}}'
                 - name: profile
                   value: '{{workflow.parameters.profile}}'
+                - name: ttl
+                  value: ''
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: clone-backup
@@ -2225,6 +2245,8 @@ spec:
                   value: '{{workflow.parameters.storage-class}}'
                 - name: profile
                   value: '{{workflow.parameters.profile}}'
+                - name: ttl
+                  value: ''
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: create-copy
@@ -2266,6 +2288,8 @@ spec:
                   value: '{{workflow.parameters.profile}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: ttl
+                  value: ''
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: deploy-cluster
@@ -2313,6 +2337,10 @@ spec:
                   value: "false"
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: mask
+                  value: ''
+                - name: ttl
+                  value: ''
                 - name: create
                   value: "true"
                 - name: replace

@@ -12,6 +12,8 @@ metadata:
       or `environment=production` and `memory`. That adds approvals and the binlog archive, and derives the buffer pool, the
       redo log and the caches from the memory. `dry-run` shows the InnoDBCluster without creating it.
 
+      With `ttl`, a new cluster is temporary: it has no scheduled backups, and `reap` deletes it after that time.
+
       You can run it again at any time. Omitted counts keep the cluster's size. It never removes servers or Routers; use
       *Scale cluster* for that.
 
@@ -100,6 +102,9 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: ttl
+        description: Time after which a new cluster is deleted without a backup, such as 4h. For an existing cluster that was created with it, the deletion is postponed until that long from now.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: deploy-cluster-steps
@@ -177,6 +182,7 @@ spec:
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -389,6 +395,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: can-ask
             value: "false"
       outputs:
@@ -677,6 +684,8 @@ spec:
                   value: '{{workflow.parameters.profile}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: can-ask
                   value: "true"
             template: deploy-cluster-steps-plan-or-deploy-cluster-run
@@ -730,6 +739,8 @@ spec:
                   value: '{{workflow.parameters.profile}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: can-ask
                   value: "true"
             template: deploy-cluster-steps-approved-deploy-cluster-run
@@ -756,6 +767,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: can-ask
       outputs:
         parameters:
@@ -808,6 +820,8 @@ spec:
                   value: '{{inputs.parameters.profile}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-steps-plan-or-deploy-cluster-run-slot
@@ -834,6 +848,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: can-ask
       outputs:
         parameters:
@@ -884,6 +899,8 @@ spec:
                   value: '{{inputs.parameters.profile}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster
@@ -922,6 +939,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: can-ask
       outputs:
         parameters:
@@ -974,6 +992,8 @@ spec:
                   value: '{{inputs.parameters.profile}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-steps-approved-deploy-cluster-run-slot
@@ -1000,6 +1020,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: can-ask
       outputs:
         parameters:
@@ -1050,6 +1071,8 @@ spec:
                   value: '{{inputs.parameters.profile}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster
@@ -1178,6 +1201,7 @@ spec:
           - storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}
           - profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}
           - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -1251,6 +1275,8 @@ spec:
             value: ''
           - name: dry-run
             value: "false"
+          - name: ttl
+            value: ''
       outputs:
         parameters:
           - name: run

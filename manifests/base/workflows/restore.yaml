@@ -19,6 +19,8 @@ metadata:
       With `create`, set `like=backup` to give a copy the storage, resources, settings, TLS, placement and service
       account of the cluster that was backed up, even if it no longer exists. `like=CLUSTER` copies them from a live cluster.
 
+      With `mask`, a dump is masked while it is loaded, so that the copy is safe to hand out. With `ttl`, a new copy expires.
+
       A physical backup is restored only as a whole, with `create`. All servers of the new cluster clone it at the same time.
 
       With `until`, `until-gtid`, `before-gtid` or `skip-gtid`, it replays the cluster's binlog archive on top of the backup.
@@ -198,6 +200,12 @@ spec:
       - name: profile
         description: 'Partial specs for a new cluster, separated by commas: production, restricted, or keys of the ConfigMap tiphys-profiles.'
         value: ''
+      - name: mask
+        description: ConfigMap whose rules.yaml masks the rows while they are loaded. The copy gets no passwords of the source. With replace, the old tables are dropped.
+        value: ''
+      - name: ttl
+        description: Time after which a new cluster is deleted without a backup, such as 4h. For an existing cluster that was created with it, the deletion is postponed until that long from now.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: restore
@@ -278,6 +286,8 @@ spec:
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--mask={{=replace(inputs.parameters['mask'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--clone={{=replace(inputs.parameters['clone'], '$', '$' + '$')}}"
@@ -503,6 +513,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: version
           - name: servers
           - name: clone
@@ -675,6 +687,7 @@ spec:
           - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -890,6 +903,7 @@ spec:
           - name: memory
           - name: storage-class
           - name: profile
+          - name: ttl
           - name: request
             value: ''
           - name: can-ask
@@ -958,6 +972,7 @@ spec:
           - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1173,6 +1188,7 @@ spec:
           - name: memory
           - name: storage-class
           - name: profile
+          - name: ttl
           - name: request
             value: ''
           - name: can-ask
@@ -1238,6 +1254,7 @@ spec:
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1312,6 +1329,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: request
             value: ''
           - name: can-ask
@@ -1443,6 +1461,8 @@ spec:
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--mask={{=replace(inputs.parameters['mask'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--create={{=replace(inputs.parameters['create'], '$', '$' + '$')}}"
           - "--replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}"
           - "--parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}"
@@ -1664,6 +1684,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: create
           - name: replace
           - name: parallel
@@ -1939,6 +1961,10 @@ spec:
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: mask
+                  value: '{{workflow.parameters.mask}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: create
                   value: '{{workflow.parameters.create}}'
                 - name: replace
@@ -2154,6 +2180,10 @@ spec:
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: mask
+                  value: '{{workflow.parameters.mask}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: version
                   value: '{{workflow.parameters.version}}'
                 - name: servers
@@ -2216,6 +2246,8 @@ spec:
                   value: '{{workflow.parameters.storage-class}}'
                 - name: profile
                   value: '{{workflow.parameters.profile}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: clone-backup
@@ -2261,6 +2293,8 @@ spec:
                   value: '{{workflow.parameters.storage-class}}'
                 - name: profile
                   value: '{{workflow.parameters.profile}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: create-copy
@@ -2302,6 +2336,8 @@ spec:
                   value: '{{workflow.parameters.profile}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: deploy-cluster
@@ -2349,6 +2385,10 @@ spec:
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: mask
+                  value: '{{workflow.parameters.mask}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: create
                   value: '{{workflow.parameters.create}}'
                 - name: replace
@@ -2432,6 +2472,10 @@ spec:
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: mask
+                  value: '{{workflow.parameters.mask}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: create
                   value: '{{workflow.parameters.create}}'
                 - name: replace
@@ -2489,6 +2533,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: create
           - name: replace
           - name: parallel
@@ -2550,6 +2596,10 @@ spec:
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: mask
+                  value: '{{inputs.parameters.mask}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: create
                   value: '{{inputs.parameters.create}}'
                 - name: replace
@@ -2589,6 +2639,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: create
           - name: replace
           - name: parallel
@@ -2650,6 +2702,10 @@ spec:
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: mask
+                  value: '{{inputs.parameters.mask}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: create
                   value: '{{inputs.parameters.create}}'
                 - name: replace
@@ -2707,6 +2763,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: create
           - name: replace
           - name: parallel
@@ -2768,6 +2826,10 @@ spec:
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: mask
+                  value: '{{inputs.parameters.mask}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: create
                   value: '{{inputs.parameters.create}}'
                 - name: replace
@@ -2807,6 +2869,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: create
           - name: replace
           - name: parallel
@@ -2868,6 +2932,10 @@ spec:
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: mask
+                  value: '{{inputs.parameters.mask}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: create
                   value: '{{inputs.parameters.create}}'
                 - name: replace
@@ -3025,6 +3093,8 @@ spec:
           - memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}
           - storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}
           - profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}
+          - mask={{=replace(inputs.parameters['mask'], '$', '$' + '$')}}
+          - ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -3138,6 +3208,10 @@ spec:
           - name: storage-class
             value: ''
           - name: profile
+            value: ''
+          - name: mask
+            value: ''
+          - name: ttl
             value: ''
       outputs:
         parameters:

@@ -35,6 +35,16 @@ spec:
       serverKeySecret:
         name: tiphys-webhook-tls
         key: tls.key
+    delete-cluster:
+      endpoint: /delete-cluster
+      method: POST
+      port: "12000"
+      serverCertSecret:
+        name: tiphys-webhook-tls
+        key: tls.crt
+      serverKeySecret:
+        name: tiphys-webhook-tls
+        key: tls.key
     deploy-cluster:
       endpoint: /deploy-cluster
       method: POST

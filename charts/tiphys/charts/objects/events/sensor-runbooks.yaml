@@ -23,6 +23,13 @@ spec:
         script: reason=event.why return event.ok
       transform:
         script: return loadstring(os.getenv'TIPHYS_EVENT')('check-cluster')
+    - name: delete-cluster
+      eventName: delete-cluster
+      eventSourceName: runbooks
+      filters:
+        script: reason=event.why return event.ok
+      transform:
+        script: return loadstring(os.getenv'TIPHYS_EVENT')('delete-cluster')
     - name: deploy-cluster
       eventName: deploy-cluster
       eventSourceName: runbooks
@@ -149,6 +156,13 @@ spec:
         script: return event.bad
       transform:
         script: return loadstring(os.getenv'TIPHYS_EVENT')('check-cluster')
+    - name: bad-delete-cluster
+      eventName: delete-cluster
+      eventSourceName: runbooks
+      filters:
+        script: return event.bad
+      transform:
+        script: return loadstring(os.getenv'TIPHYS_EVENT')('delete-cluster')
     - name: bad-deploy-cluster
       eventName: deploy-cluster
       eventSourceName: runbooks
@@ -557,8 +571,8 @@ spec:
             {alphabet='0-9%.kKMGTPi',first='0-9',last='0-9%.kKMGTPi',form='size',longest=20,pattern='at most 20 characters (digits and \'.\' \'k\' \'K\' \'M\' \'G\' \'T\' \'P\' \'i\'), for example 4Gi'},
             {alphabet='a-z0-9%.%-',first='a-z0-9',last='a-z0-9',longest=253,pattern='at most 253 characters (lowercase letters, digits and \'.\' \'-\'), for example gp3'},
             {alphabet='A-Za-z0-9%_%.%,%-',first='A-Za-z0-9',last='A-Za-z0-9%_%.%,%-',form='patterns',longest=200,pattern='at most 200 characters (letters, digits and \'_\' \'.\' \',\' \'-\'), for example production'},
-            {alphabet='a-z%,% %-',first='a-z',last='a-z',form='drills',longest=400,pattern='at most 400 characters (lowercase letters, spaces and \',\' \'-\')'},
             {alphabet='0-9smhd',first='1-9',last='smhd',form='duration',longest=12,pattern='at most 12 characters (digits and \'s\' \'m\' \'h\' \'d\'), for example 1h30m'},
+            {alphabet='a-z%,% %-',first='a-z',last='a-z',form='drills',longest=400,pattern='at most 400 characters (lowercase letters, spaces and \',\' \'-\')'},
             {alphabet='A-Za-z0-9%_',first='A-Za-z',last='A-Za-z0-9%_',form='names',longest=64,pattern='at most 64 characters (letters, digits and \'_\')'},
             {alphabet='A-Za-z0-9%_%.%,%*%?%$%`%-',first='A-Za-z0-9%_%.%,%*%?%$%`%-',last='A-Za-z0-9%_%.%,%*%?%$%`%-',form='patterns',longest=1000,pattern='at most 1000 characters (letters, digits and \'_\' \'.\' \',\' \'*\' \'?\' \'$\' \'`\' \'-\'), for example shop.*,crm'},
             {alphabet='A-Za-z0-9%:%.%,%+%/%_%=%@%(%)% %-',first='A-Za-z0-9%:%.%,%+%/%_%=%@%(%)% %-',last='A-Za-z0-9%:%.%,%+%/%_%=%@%(%)% %-',longest=100,pattern='at most 100 characters (letters, digits, spaces and \':\' \'.\' \',\' \'+\' \'/\' \'_\' \'=\' \'@\' \'(\' \')\' \'-\')'},
@@ -580,6 +594,8 @@ spec:
             {name='keep-days',kind='integer',may_be_empty=true,least=0,most=36500,default='',spelling='days'},
             {name='fail-on',kind='enum',allowed={'critical','warning','never'},default='critical',spelling='choice'},
             {name='print-json',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
+            {name='dry-run',kind='boolean',allowed={'true','false'},default='true',spelling='boolean'},
+            {name='accept',kind='enum',may_be_empty=true,allowed={'','applications'},default='',spelling='choice'},
             {name='servers',kind='integer',may_be_empty=true,least=1,most=9,default='',spelling='number'},
             {name='routers',kind='integer',may_be_empty=true,least=0,most=9,default='',spelling='number'},
             {name='version',kind='text',may_be_empty=true,default='',spelling='version',text=t[3]},
@@ -591,6 +607,7 @@ spec:
             {name='storage-class',kind='text',may_be_empty=true,default='',text=t[7]},
             {name='profile',kind='text',may_be_empty=true,default='',spelling='patterns',text=t[8]},
             {name='dry-run',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
+            {name='ttl',kind='text',may_be_empty=true,default='',spelling='duration',text=t[9]},
             {name='fault',kind='enum',required=true,allowed={'switchover','delete-pod','crash','restart-container','freeze','partition','router-kill','quorum-loss','full-outage'},spelling='choice'},
             {name='survivor',kind='enum',allowed={'primary','secondary'},default='primary',spelling='choice'},
             {name='hold-seconds',kind='number',least=1,most=120,default='30',spelling='seconds'},
@@ -604,7 +621,7 @@ spec:
             {name='readers',kind='integer',least=0,most=32,default='2',spelling='number'},
             {name='keep-ledger',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
             {name='max-app-downtime-seconds',kind='number',may_be_empty=true,least=0,most=3600,default='',spelling='seconds'},
-            {name='drills',kind='text',default='switchover, router-kill, crash',spelling='drills',text=t[9]},
+            {name='drills',kind='text',default='switchover, router-kill, crash',spelling='drills',text=t[10]},
             {name='on-failure',kind='enum',allowed={'continue','stop'},default='continue',spelling='choice'},
             {name='steady-limit-seconds',kind='integer',least=1,most=3600,default='360',spelling='seconds'},
             {name='drill-limit-minutes',kind='integer',least=1,most=1440,default='60',spelling='minutes'},
@@ -613,7 +630,7 @@ spec:
             {name='regression-percent',kind='integer',least=1,most=1000,default='50',spelling='number'},
             {name='regression-floor-seconds',kind='number',least=0,most=600,default='1',spelling='seconds'},
             {name='reason',kind='text',may_be_empty=true,default=''},
-            {name='since',kind='text',default='1h',spelling='duration',text=t[10]},
+            {name='since',kind='text',default='1h',spelling='duration',text=t[9]},
             {name='wait-seconds',kind='integer',least=0,most=120,default='45',spelling='seconds'},
             {name='rows',kind='integer',least=1000,most=200000000,default='100000',spelling='number'},
             {name='schema',kind='text',default='employees',spelling='names',text=t[11]},
@@ -623,7 +640,6 @@ spec:
             {name='eviction-seconds',kind='integer',least=0,most=7200,default='0',spelling='seconds'},
             {name='hold-seconds',kind='number',least=1,most=3600,default='10',spelling='seconds'},
             {name='spread-members',kind='boolean',allowed={'true','false'},default='true',spelling='boolean'},
-            {name='dry-run',kind='boolean',allowed={'true','false'},default='true',spelling='boolean'},
             {name='tables',kind='text',required=true,spelling='patterns',text=t[12]},
             {name='until',kind='text',may_be_empty=true,default='',text=t[13]},
             {name='until-gtid',kind='text',may_be_empty=true,default='',spelling='gtids',text=t[14]},
@@ -639,6 +655,7 @@ spec:
             {name='accept-missing',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
             {name='keep-events-disabled',kind='boolean',may_be_empty=true,allowed={'','true','false'},default='',spelling='boolean'},
             {name='clone',kind='enum',allowed={'auto','always','never'},default='auto',spelling='choice'},
+            {name='mask',kind='text',may_be_empty=true,default='',text=t[2]},
             {name='method',kind='enum',allowed={'pod','server'},default='pod',spelling='choice'},
             {name='since',kind='text',may_be_empty=true,default='',spelling='time',text=t[18]},
             {name='member-timeout-seconds',kind='integer',least=0,most=7200,default='0',spelling='seconds'},
@@ -646,7 +663,7 @@ spec:
             {name='delete-claims',kind='boolean',allowed={'true','false'},default='false',spelling='boolean'},
             {name='mode',kind='enum',required=true,allowed={'multi-primary','single-primary'},spelling='choice'},
             {name='primary',kind='text',may_be_empty=true,default='',text=t[2]},
-            {name='lifetime',kind='text',may_be_empty=true,default='',spelling='duration',text=t[10]},
+            {name='lifetime',kind='text',may_be_empty=true,default='',spelling='duration',text=t[9]},
             {name='timeout-seconds',kind='integer',least=5,most=3600,default='120',spelling='seconds'},
             {name='to',kind='text',may_be_empty=true,default='',text=t[2]},
             {name='transaction-seconds',kind='integer',least=1,most=3600,default='20',spelling='seconds'},
@@ -667,22 +684,23 @@ spec:
             local own = {
             ['backup']={r[1],r[2],r[3],r[4],r[5],r[6],r[7],r[8]},
             ['check-cluster']={r[1],r[9],r[10]},
-            ['deploy-cluster']={r[1],r[11],r[12],r[13],r[14],r[15],r[16],r[17],r[18],r[19],r[20],r[21],expires=true},
-            ['failover-drill']={r[1],r[22],r[23],r[21],r[24],r[25],r[26],r[27],r[28],r[29],r[30],r[31],r[32],r[33],r[34],expires=true},
-            ['game-day']={r[1],r[35],r[21],r[36],r[37],r[38],r[39],r[40],r[41],r[42],expires=true},
-            ['incident-report']={r[1],r[43],r[44],r[45]},
-            ['load-sample-data']={r[1],r[46],r[47],r[48],r[49],expires=true},
-            ['node-drain-drill']={r[1],r[50],r[51],r[21],r[52],r[53],r[25],r[26],r[27],r[28],r[29],r[30],r[31],r[32],r[33],r[34],expires=true},
-            ['prune-backups']={r[1],r[54]},
-            ['recover-table']={r[1],r[55],r[56],r[57],r[58],r[59],r[60],r[21],priority=10,expires=true},
-            ['restore']={r[1],r[61],r[62],r[63],r[64],r[65],r[66],r[67],r[2],r[68],r[56],r[57],r[58],r[59],r[11],r[12],r[13],r[14],r[16],r[69],r[21],r[17],r[18],r[19],r[20],priority=10,expires=true},
-            ['rolling-restart']={r[1],r[70],r[71],r[72],r[73],r[21],expires=true},
-            ['scale-cluster']={r[1],r[11],r[12],r[74],r[21],r[16],expires=true},
-            ['set-config']={r[1],r[72],r[21],expires=true},
-            ['set-topology']={r[1],r[75],r[76],r[77],r[78],r[21],expires=true},
-            ['switch-primary']={r[1],r[79],r[73],r[80],r[81],r[21],r[82],r[83],priority=10,expires=true},
-            ['upgrade-cluster']={r[1],r[84],r[85],r[73],r[21],r[72],expires=true},
-            ['verify-backup']={r[1],r[60],r[86],r[87],r[88],r[89],r[90],r[91],r[2],r[92],r[93],r[94],r[5]}}
+            ['delete-cluster']={r[1],r[11],r[12],expires=true},
+            ['deploy-cluster']={r[1],r[13],r[14],r[15],r[16],r[17],r[18],r[19],r[20],r[21],r[22],r[23],r[24],expires=true},
+            ['failover-drill']={r[1],r[25],r[26],r[23],r[27],r[28],r[29],r[30],r[31],r[32],r[33],r[34],r[35],r[36],r[37],expires=true},
+            ['game-day']={r[1],r[38],r[23],r[39],r[40],r[41],r[42],r[43],r[44],r[45],expires=true},
+            ['incident-report']={r[1],r[46],r[47],r[48]},
+            ['load-sample-data']={r[1],r[49],r[50],r[51],r[52],expires=true},
+            ['node-drain-drill']={r[1],r[53],r[54],r[23],r[55],r[56],r[28],r[29],r[30],r[31],r[32],r[33],r[34],r[35],r[36],r[37],expires=true},
+            ['prune-backups']={r[1],r[11]},
+            ['recover-table']={r[1],r[57],r[58],r[59],r[60],r[61],r[62],r[23],priority=10,expires=true},
+            ['restore']={r[1],r[63],r[64],r[65],r[66],r[67],r[68],r[69],r[2],r[70],r[58],r[59],r[60],r[61],r[13],r[14],r[15],r[16],r[18],r[71],r[23],r[19],r[20],r[21],r[22],r[72],r[24],priority=10,expires=true},
+            ['rolling-restart']={r[1],r[73],r[74],r[75],r[76],r[23],expires=true},
+            ['scale-cluster']={r[1],r[13],r[14],r[77],r[23],r[18],expires=true},
+            ['set-config']={r[1],r[75],r[23],expires=true},
+            ['set-topology']={r[1],r[78],r[79],r[80],r[81],r[23],expires=true},
+            ['switch-primary']={r[1],r[82],r[76],r[83],r[84],r[23],r[85],r[86],priority=10,expires=true},
+            ['upgrade-cluster']={r[1],r[87],r[88],r[76],r[23],r[75],expires=true},
+            ['verify-backup']={r[1],r[62],r[89],r[90],r[91],r[92],r[93],r[94],r[2],r[95],r[96],r[97],r[5]}}
             return own, function(name) return ({})[name] end
       resources:
         limits:
@@ -710,55 +728,59 @@ spec:
       dlqTrigger:
         atLeastOnce: true
         parameters:
-          - dest: k8s.parameters.18.src.dependencyName
+          - dest: k8s.parameters.19.src.dependencyName
+            src:
+              dataKey: expiring
+              dependencyName: delete-cluster
+          - dest: k8s.parameters.19.src.dependencyName
             src:
               dataKey: expiring
               dependencyName: deploy-cluster
-          - dest: k8s.parameters.18.src.dependencyName
+          - dest: k8s.parameters.19.src.dependencyName
             src:
               dataKey: expiring
               dependencyName: failover-drill
-          - dest: k8s.parameters.18.src.dependencyName
+          - dest: k8s.parameters.19.src.dependencyName
             src:
               dataKey: expiring
               dependencyName: game-day
-          - dest: k8s.parameters.18.src.dependencyName
+          - dest: k8s.parameters.19.src.dependencyName
             src:
               dataKey: expiring
               dependencyName: load-sample-data
-          - dest: k8s.parameters.18.src.dependencyName
+          - dest: k8s.parameters.19.src.dependencyName
             src:
               dataKey: expiring
               dependencyName: node-drain-drill
-          - dest: k8s.parameters.18.src.dependencyName
+          - dest: k8s.parameters.19.src.dependencyName
             src:
               dataKey: expiring
               dependencyName: recover-table
-          - dest: k8s.parameters.18.src.dependencyName
+          - dest: k8s.parameters.19.src.dependencyName
             src:
               dataKey: expiring
               dependencyName: restore
-          - dest: k8s.parameters.18.src.dependencyName
+          - dest: k8s.parameters.19.src.dependencyName
             src:
               dataKey: expiring
               dependencyName: rolling-restart
-          - dest: k8s.parameters.18.src.dependencyName
+          - dest: k8s.parameters.19.src.dependencyName
             src:
               dataKey: expiring
               dependencyName: scale-cluster
-          - dest: k8s.parameters.18.src.dependencyName
+          - dest: k8s.parameters.19.src.dependencyName
             src:
               dataKey: expiring
               dependencyName: set-config
-          - dest: k8s.parameters.18.src.dependencyName
+          - dest: k8s.parameters.19.src.dependencyName
             src:
               dataKey: expiring
               dependencyName: set-topology
-          - dest: k8s.parameters.18.src.dependencyName
+          - dest: k8s.parameters.19.src.dependencyName
             src:
               dataKey: expiring
               dependencyName: switch-primary
-          - dest: k8s.parameters.18.src.dependencyName
+          - dest: k8s.parameters.19.src.dependencyName
             src:
               dataKey: expiring
               dependencyName: upgrade-cluster
@@ -768,7 +790,7 @@ spec:
           steps: 10
         template:
           name: undelivered-run
-          conditions: backup || check-cluster || deploy-cluster || failover-drill || game-day || incident-report || load-sample-data || node-drain-drill || prune-backups || recover-table || restore || rolling-restart || scale-cluster || set-config || set-topology || switch-primary || upgrade-cluster || verify-backup
+          conditions: backup || check-cluster || delete-cluster || deploy-cluster || failover-drill || game-day || incident-report || load-sample-data || node-drain-drill || prune-backups || recover-table || restore || rolling-restart || scale-cluster || set-config || set-topology || switch-primary || upgrade-cluster || verify-backup
           k8s:
             operation: create
             parameters:
@@ -781,6 +803,11 @@ spec:
                 src:
                   dataKey: letter
                   dependencyName: check-cluster
+                  useRawData: true
+              - dest: data
+                src:
+                  dataKey: letter
+                  dependencyName: delete-cluster
                   useRawData: true
               - dest: data
                 src:
@@ -877,55 +904,59 @@ spec:
                 data:
                   template: run
       parameters:
-        - dest: k8s.parameters.54.src.dependencyName
+        - dest: k8s.parameters.57.src.dependencyName
+          src:
+            dataKey: expiring
+            dependencyName: delete-cluster
+        - dest: k8s.parameters.57.src.dependencyName
           src:
             dataKey: expiring
             dependencyName: deploy-cluster
-        - dest: k8s.parameters.54.src.dependencyName
+        - dest: k8s.parameters.57.src.dependencyName
           src:
             dataKey: expiring
             dependencyName: failover-drill
-        - dest: k8s.parameters.54.src.dependencyName
+        - dest: k8s.parameters.57.src.dependencyName
           src:
             dataKey: expiring
             dependencyName: game-day
-        - dest: k8s.parameters.54.src.dependencyName
+        - dest: k8s.parameters.57.src.dependencyName
           src:
             dataKey: expiring
             dependencyName: load-sample-data
-        - dest: k8s.parameters.54.src.dependencyName
+        - dest: k8s.parameters.57.src.dependencyName
           src:
             dataKey: expiring
             dependencyName: node-drain-drill
-        - dest: k8s.parameters.54.src.dependencyName
+        - dest: k8s.parameters.57.src.dependencyName
           src:
             dataKey: expiring
             dependencyName: recover-table
-        - dest: k8s.parameters.54.src.dependencyName
+        - dest: k8s.parameters.57.src.dependencyName
           src:
             dataKey: expiring
             dependencyName: restore
-        - dest: k8s.parameters.54.src.dependencyName
+        - dest: k8s.parameters.57.src.dependencyName
           src:
             dataKey: expiring
             dependencyName: rolling-restart
-        - dest: k8s.parameters.54.src.dependencyName
+        - dest: k8s.parameters.57.src.dependencyName
           src:
             dataKey: expiring
             dependencyName: scale-cluster
-        - dest: k8s.parameters.54.src.dependencyName
+        - dest: k8s.parameters.57.src.dependencyName
           src:
             dataKey: expiring
             dependencyName: set-config
-        - dest: k8s.parameters.54.src.dependencyName
+        - dest: k8s.parameters.57.src.dependencyName
           src:
             dataKey: expiring
             dependencyName: set-topology
-        - dest: k8s.parameters.54.src.dependencyName
+        - dest: k8s.parameters.57.src.dependencyName
           src:
             dataKey: expiring
             dependencyName: switch-primary
-        - dest: k8s.parameters.54.src.dependencyName
+        - dest: k8s.parameters.57.src.dependencyName
           src:
             dataKey: expiring
             dependencyName: upgrade-cluster
@@ -938,7 +969,7 @@ spec:
         steps: 3
       template:
         name: run
-        conditions: backup || check-cluster || deploy-cluster || failover-drill || game-day || incident-report || load-sample-data || node-drain-drill || prune-backups || recover-table || restore || rolling-restart || scale-cluster || set-config || set-topology || switch-primary || upgrade-cluster || verify-backup
+        conditions: backup || check-cluster || delete-cluster || deploy-cluster || failover-drill || game-day || incident-report || load-sample-data || node-drain-drill || prune-backups || recover-table || restore || rolling-restart || scale-cluster || set-config || set-topology || switch-primary || upgrade-cluster || verify-backup
         k8s:
           operation: create
           parameters:
@@ -955,6 +986,11 @@ spec:
             - dest: spec
               src:
                 dataKey: spec
+                dependencyName: delete-cluster
+                useRawData: true
+            - dest: spec
+              src:
+                dataKey: spec
                 dependencyName: deploy-cluster
                 useRawData: true
             - dest: spec
@@ -1043,6 +1079,10 @@ spec:
             - dest: metadata.name
               src:
                 dataKey: run
+                dependencyName: delete-cluster
+            - dest: metadata.name
+              src:
+                dataKey: run
                 dependencyName: deploy-cluster
             - dest: metadata.name
               src:
@@ -1112,6 +1152,10 @@ spec:
               src:
                 dataKey: prefix
                 dependencyName: check-cluster
+            - dest: metadata.generateName
+              src:
+                dataKey: prefix
+                dependencyName: delete-cluster
             - dest: metadata.generateName
               src:
                 dataKey: prefix
@@ -1203,7 +1247,7 @@ spec:
         steps: 10
       template:
         name: rejected
-        conditions: bad-backup || bad-check-cluster || bad-deploy-cluster || bad-failover-drill || bad-game-day || bad-incident-report || bad-load-sample-data || bad-node-drain-drill || bad-prune-backups || bad-recover-table || bad-restore || bad-rolling-restart || bad-scale-cluster || bad-set-config || bad-set-topology || bad-switch-primary || bad-upgrade-cluster || bad-verify-backup
+        conditions: bad-backup || bad-check-cluster || bad-delete-cluster || bad-deploy-cluster || bad-failover-drill || bad-game-day || bad-incident-report || bad-load-sample-data || bad-node-drain-drill || bad-prune-backups || bad-recover-table || bad-restore || bad-rolling-restart || bad-scale-cluster || bad-set-config || bad-set-topology || bad-switch-primary || bad-upgrade-cluster || bad-verify-backup
         k8s:
           operation: create
           parameters:
@@ -1216,6 +1260,11 @@ spec:
               src:
                 dataKey: letter
                 dependencyName: bad-check-cluster
+                useRawData: true
+            - dest: data
+              src:
+                dataKey: letter
+                dependencyName: bad-delete-cluster
                 useRawData: true
             - dest: data
               src:

@@ -20,6 +20,10 @@ data:
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "fail-on", "default": "critical", "enum": ["critical", "warning", "never"], "kind": "enum"}
     {"name": "print-json", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
+  delete-cluster: |
+    {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
+    {"name": "dry-run", "default": "true", "enum": ["true", "false"], "kind": "boolean"}
+    {"name": "accept", "default": "", "enum": ["", "applications"], "kind": "enum"}
   deploy-cluster: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "servers", "default": "", "kind": "integer", "minimum": 1, "maximum": 9}
@@ -33,6 +37,7 @@ data:
     {"name": "storage-class", "default": "", "kind": "text", "text": {"name": "a storage class", "alphabet": "a-z0-9.-", "max_length": 253, "first": "a-z0-9", "last": "a-z0-9", "form": "", "example": "gp3"}}
     {"name": "profile", "default": "", "kind": "text", "text": {"name": "a list of profiles", "alphabet": "A-Za-z0-9_.,-", "max_length": 200, "first": "A-Za-z0-9", "last": "A-Za-z0-9_.,-", "form": "patterns", "example": "production"}}
     {"name": "dry-run", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
+    {"name": "ttl", "default": "", "kind": "text", "text": {"name": "a duration such as 4h or 7d", "alphabet": "0-9smhd", "max_length": 12, "first": "1-9", "last": "smhd", "form": "duration", "example": "1h30m"}}
   failover-drill: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "fault", "enum": ["switchover", "delete-pod", "crash", "restart-container", "freeze", "partition", "router-kill", "quorum-loss", "full-outage"], "kind": "enum"}
@@ -121,6 +126,8 @@ data:
     {"name": "memory", "default": "", "kind": "text", "text": {"name": "an amount of memory", "alphabet": "0-9.kKMGTPi", "max_length": 20, "first": "0-9", "last": "0-9.kKMGTPi", "form": "size", "example": "4Gi"}}
     {"name": "storage-class", "default": "", "kind": "text", "text": {"name": "a storage class", "alphabet": "a-z0-9.-", "max_length": 253, "first": "a-z0-9", "last": "a-z0-9", "form": "", "example": "gp3"}}
     {"name": "profile", "default": "", "kind": "text", "text": {"name": "a list of profiles", "alphabet": "A-Za-z0-9_.,-", "max_length": 200, "first": "A-Za-z0-9", "last": "A-Za-z0-9_.,-", "form": "patterns", "example": "production"}}
+    {"name": "mask", "default": "", "kind": "text", "text": {"name": "a Kubernetes name", "alphabet": "a-z0-9.-", "max_length": 63, "first": "a-z0-9", "last": "a-z0-9", "form": "", "example": "orders-db-0"}}
+    {"name": "ttl", "default": "", "kind": "text", "text": {"name": "a duration such as 4h or 7d", "alphabet": "0-9smhd", "max_length": 12, "first": "1-9", "last": "smhd", "form": "duration", "example": "1h30m"}}
   rolling-restart: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "method", "default": "pod", "enum": ["pod", "server"], "kind": "enum"}

@@ -23,6 +23,7 @@ rules:
       - get
       - create
       - patch
+      - delete
   - apiGroups:
       - ''
     resources:

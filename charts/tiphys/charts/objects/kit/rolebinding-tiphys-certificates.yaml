@@ -33,6 +33,9 @@ subjects:
     name: tiphys-databases
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount
+    name: tiphys-deletions
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
     name: tiphys-drains
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount
@@ -46,6 +49,9 @@ subjects:
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount
     name: tiphys-rebuilds
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-rehearsals
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount
     name: tiphys-repairs

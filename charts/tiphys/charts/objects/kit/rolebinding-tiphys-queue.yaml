@@ -27,6 +27,9 @@ subjects:
     name: tiphys-databases
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount
+    name: tiphys-deletions
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
     name: tiphys-drains
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount

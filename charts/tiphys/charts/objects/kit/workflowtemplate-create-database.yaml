@@ -6,8 +6,11 @@ metadata:
   annotations:
     tiphys.dev/about: |
       Creates a schema if needed, an account with rights on only that schema, and a Secret with `host`, `port`, `database`,
-      `user`, `password` and `uri`. It then logs in through the Router. It never drops or revokes anything, and refuses
-      accounts and Secrets that it did not create. A repetition changes nothing. `dry-run` only shows the plan.
+      `user`, `password` and `uri`. It then logs in through the Router. It refuses accounts and Secrets that it did not
+      create. A repetition changes nothing. `dry-run` only shows the plan.
+
+      An account with `access=read` can have several schemas, and its Secret has the read-only port. `remove` ends an
+      account's access at once, and `ttl` after a time. The schema is never dropped.
     workflows.argoproj.io/description: Creates a database, an account and a Secret.
     workflows.argoproj.io/title: Create a database
   labels:
@@ -21,7 +24,7 @@ spec:
       - name: cluster
         description: Required. Name of the InnoDBCluster.
       - name: database
-        description: Required. Schema to create, or an existing one.
+        description: Required. Schema to create, or an existing one. With access=read, further existing ones may follow after commas.
       - name: user
         description: Account name. The default is DATABASE for an owner, and else DATABASE_ACCESS.
         value: ''
@@ -37,6 +40,15 @@ spec:
         value: ''
       - name: dry-run
         description: Show the plan without changing anything. Fails if the real run would be refused.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+      - name: ttl
+        description: Time after which a new account is removed, such as 8h. For an existing account that was created with it, the removal is postponed until that long from now.
+        value: ''
+      - name: remove
+        description: Remove the account with its Secret and its sessions. The schema and its data stay.
         enum:
           - "true"
           - "false"
@@ -104,6 +116,8 @@ spec:
           - "--access={{=replace(inputs.parameters['access'], '$', '$' + '$')}}"
           - "--secret={{=replace(inputs.parameters['secret'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
+          - "--remove={{=replace(inputs.parameters['remove'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -166,6 +180,8 @@ spec:
           - name: access
           - name: secret
           - name: dry-run
+          - name: ttl
+          - name: remove
           - name: can-ask
             value: "false"
       outputs:
@@ -471,6 +487,10 @@ spec:
                   value: '{{workflow.parameters.secret}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
+                - name: remove
+                  value: '{{workflow.parameters.remove}}'
                 - name: can-ask
                   value: "true"
             template: create-database-steps-plan-or-create-database-run
@@ -502,6 +522,10 @@ spec:
                   value: '{{workflow.parameters.secret}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
+                - name: remove
+                  value: '{{workflow.parameters.remove}}'
                 - name: can-ask
                   value: "true"
             template: create-database-steps-approved-create-database-run
@@ -517,6 +541,8 @@ spec:
           - name: access
           - name: secret
           - name: dry-run
+          - name: ttl
+          - name: remove
           - name: can-ask
       outputs:
         parameters:
@@ -547,6 +573,10 @@ spec:
                   value: '{{inputs.parameters.secret}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
+                - name: remove
+                  value: '{{inputs.parameters.remove}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: create-database-steps-plan-or-create-database-run-slot
@@ -562,6 +592,8 @@ spec:
           - name: access
           - name: secret
           - name: dry-run
+          - name: ttl
+          - name: remove
           - name: can-ask
       outputs:
         parameters:
@@ -590,6 +622,10 @@ spec:
                   value: '{{inputs.parameters.secret}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
+                - name: remove
+                  value: '{{inputs.parameters.remove}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: create-database
@@ -617,6 +653,8 @@ spec:
           - name: access
           - name: secret
           - name: dry-run
+          - name: ttl
+          - name: remove
           - name: can-ask
       outputs:
         parameters:
@@ -647,6 +685,10 @@ spec:
                   value: '{{inputs.parameters.secret}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
+                - name: remove
+                  value: '{{inputs.parameters.remove}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: create-database-steps-approved-create-database-run-slot
@@ -662,6 +704,8 @@ spec:
           - name: access
           - name: secret
           - name: dry-run
+          - name: ttl
+          - name: remove
           - name: can-ask
       outputs:
         parameters:
@@ -690,6 +734,10 @@ spec:
                   value: '{{inputs.parameters.secret}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
+                - name: remove
+                  value: '{{inputs.parameters.remove}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: create-database
@@ -794,6 +842,8 @@ spec:
           - access={{=replace(inputs.parameters['access'], '$', '$' + '$')}}
           - secret={{=replace(inputs.parameters['secret'], '$', '$' + '$')}}
           - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}
+          - remove={{=replace(inputs.parameters['remove'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -843,6 +893,10 @@ spec:
           - name: secret
             value: ''
           - name: dry-run
+            value: "false"
+          - name: ttl
+            value: ''
+          - name: remove
             value: "false"
       outputs:
         parameters:

@@ -484,6 +484,8 @@ spec:
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--mask={{=replace(inputs.parameters['mask'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--clone={{=replace(inputs.parameters['clone'], '$', '$' + '$')}}"
@@ -709,6 +711,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: version
           - name: servers
           - name: clone
@@ -881,6 +885,7 @@ spec:
           - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1096,6 +1101,7 @@ spec:
           - name: memory
           - name: storage-class
           - name: profile
+          - name: ttl
           - name: request
             value: ''
           - name: can-ask
@@ -1164,6 +1170,7 @@ spec:
           - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1379,6 +1386,7 @@ spec:
           - name: memory
           - name: storage-class
           - name: profile
+          - name: ttl
           - name: request
             value: ''
           - name: can-ask
@@ -1444,6 +1452,7 @@ spec:
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1518,6 +1527,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: request
             value: ''
           - name: can-ask
@@ -1649,6 +1659,8 @@ spec:
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--mask={{=replace(inputs.parameters['mask'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--create={{=replace(inputs.parameters['create'], '$', '$' + '$')}}"
           - "--replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}"
           - "--parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}"
@@ -1870,6 +1882,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: create
           - name: replace
           - name: parallel
@@ -2121,6 +2135,10 @@ spec:
                   value: "false"
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: mask
+                  value: ''
+                - name: ttl
+                  value: ''
                 - name: version
                   value: '{{workflow.parameters.version}}'
                 - name: servers
@@ -2181,6 +2199,8 @@ spec:
                   value: '{{workflow.parameters.storage-class}}'
                 - name: profile
                   value: '{{workflow.parameters.profile}}'
+                - name: ttl
+                  value: ''
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: clone-backup
@@ -2226,6 +2246,8 @@ spec:
                   value: '{{workflow.parameters.storage-class}}'
                 - name: profile
                   value: '{{workflow.parameters.profile}}'
+                - name: ttl
+                  value: ''
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: create-copy
@@ -2267,6 +2289,8 @@ spec:
                   value: '{{workflow.parameters.profile}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: ttl
+                  value: ''
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: deploy-cluster
@@ -2314,6 +2338,10 @@ spec:
                   value: "false"
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: mask
+                  value: ''
+                - name: ttl
+                  value: ''
                 - name: create
                   value: "true"
                 - name: replace

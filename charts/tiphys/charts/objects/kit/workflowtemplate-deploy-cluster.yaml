@@ -12,6 +12,8 @@ metadata:
       or `environment=production` and `memory`. That adds approvals and the binlog archive, and derives the buffer pool, the
       redo log and the caches from the memory. `dry-run` shows the InnoDBCluster without creating it.
 
+      With `ttl`, a new cluster is temporary: it has no scheduled backups, and `reap` deletes it after that time.
+
       You can run it again at any time. Omitted counts keep the cluster's size. It never removes servers or Routers; use
       *Scale cluster* for that.
 
@@ -101,6 +103,9 @@ spec:
           - "true"
           - "false"
         value: "false"
+      - name: ttl
+        description: Time after which a new cluster is deleted without a backup, such as 4h. For an existing cluster that was created with it, the deletion is postponed until that long from now.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: deploy-cluster-steps
@@ -178,6 +183,7 @@ spec:
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -390,6 +396,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: can-ask
             value: "false"
       outputs:
@@ -678,6 +685,8 @@ spec:
                   value: '{{workflow.parameters.profile}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: can-ask
                   value: "true"
             template: deploy-cluster-steps-plan-or-deploy-cluster-run
@@ -731,6 +740,8 @@ spec:
                   value: '{{workflow.parameters.profile}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: can-ask
                   value: "true"
             template: deploy-cluster-steps-approved-deploy-cluster-run
@@ -757,6 +768,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: can-ask
       outputs:
         parameters:
@@ -809,6 +821,8 @@ spec:
                   value: '{{inputs.parameters.profile}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-steps-plan-or-deploy-cluster-run-slot
@@ -835,6 +849,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: can-ask
       outputs:
         parameters:
@@ -885,6 +900,8 @@ spec:
                   value: '{{inputs.parameters.profile}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster
@@ -923,6 +940,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: can-ask
       outputs:
         parameters:
@@ -975,6 +993,8 @@ spec:
                   value: '{{inputs.parameters.profile}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster-steps-approved-deploy-cluster-run-slot
@@ -1001,6 +1021,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: can-ask
       outputs:
         parameters:
@@ -1051,6 +1072,8 @@ spec:
                   value: '{{inputs.parameters.profile}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: can-ask
                   value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster
@@ -1179,6 +1202,7 @@ spec:
           - storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}
           - profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}
           - dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}
+          - ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -1252,6 +1276,8 @@ spec:
             value: ''
           - name: dry-run
             value: "false"
+          - name: ttl
+            value: ''
       outputs:
         parameters:
           - name: run

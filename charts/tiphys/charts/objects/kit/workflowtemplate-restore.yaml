@@ -19,6 +19,8 @@ metadata:
       With `create`, set `like=backup` to give a copy the storage, resources, settings, TLS, placement and service
       account of the cluster that was backed up, even if it no longer exists. `like=CLUSTER` copies them from a live cluster.
 
+      With `mask`, a dump is masked while it is loaded, so that the copy is safe to hand out. With `ttl`, a new copy expires.
+
       A physical backup is restored only as a whole, with `create`. All servers of the new cluster clone it at the same time.
 
       With `until`, `until-gtid`, `before-gtid` or `skip-gtid`, it replays the cluster's binlog archive on top of the backup.
@@ -199,6 +201,12 @@ spec:
       - name: profile
         description: 'Partial specs for a new cluster, separated by commas: production, restricted, or keys of the ConfigMap tiphys-profiles.'
         value: ''
+      - name: mask
+        description: ConfigMap whose rules.yaml masks the rows while they are loaded. The copy gets no passwords of the source. With replace, the old tables are dropped.
+        value: ''
+      - name: ttl
+        description: Time after which a new cluster is deleted without a backup, such as 4h. For an existing cluster that was created with it, the deletion is postponed until that long from now.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: restore
@@ -279,6 +287,8 @@ spec:
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--mask={{=replace(inputs.parameters['mask'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--version={{=replace(inputs.parameters['version'], '$', '$' + '$')}}"
           - "--servers={{=replace(inputs.parameters['servers'], '$', '$' + '$')}}"
           - "--clone={{=replace(inputs.parameters['clone'], '$', '$' + '$')}}"
@@ -504,6 +514,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: version
           - name: servers
           - name: clone
@@ -676,6 +688,7 @@ spec:
           - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -891,6 +904,7 @@ spec:
           - name: memory
           - name: storage-class
           - name: profile
+          - name: ttl
           - name: request
             value: ''
           - name: can-ask
@@ -959,6 +973,7 @@ spec:
           - "--memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}"
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1174,6 +1189,7 @@ spec:
           - name: memory
           - name: storage-class
           - name: profile
+          - name: ttl
           - name: request
             value: ''
           - name: can-ask
@@ -1239,6 +1255,7 @@ spec:
           - "--storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}"
           - "--profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1313,6 +1330,7 @@ spec:
           - name: storage-class
           - name: profile
           - name: dry-run
+          - name: ttl
           - name: request
             value: ''
           - name: can-ask
@@ -1444,6 +1462,8 @@ spec:
           - "--like={{=replace(inputs.parameters['like'], '$', '$' + '$')}}"
           - "--abandon={{=replace(inputs.parameters['abandon'], '$', '$' + '$')}}"
           - "--dry-run={{=replace(inputs.parameters['dry-run'], '$', '$' + '$')}}"
+          - "--mask={{=replace(inputs.parameters['mask'], '$', '$' + '$')}}"
+          - "--ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}"
           - "--create={{=replace(inputs.parameters['create'], '$', '$' + '$')}}"
           - "--replace={{=replace(inputs.parameters['replace'], '$', '$' + '$')}}"
           - "--parallel={{=replace(inputs.parameters['parallel'], '$', '$' + '$')}}"
@@ -1665,6 +1685,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: create
           - name: replace
           - name: parallel
@@ -1940,6 +1962,10 @@ spec:
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: mask
+                  value: '{{workflow.parameters.mask}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: create
                   value: '{{workflow.parameters.create}}'
                 - name: replace
@@ -2155,6 +2181,10 @@ spec:
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: mask
+                  value: '{{workflow.parameters.mask}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: version
                   value: '{{workflow.parameters.version}}'
                 - name: servers
@@ -2217,6 +2247,8 @@ spec:
                   value: '{{workflow.parameters.storage-class}}'
                 - name: profile
                   value: '{{workflow.parameters.profile}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: clone-backup
@@ -2262,6 +2294,8 @@ spec:
                   value: '{{workflow.parameters.storage-class}}'
                 - name: profile
                   value: '{{workflow.parameters.profile}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: create-copy
@@ -2303,6 +2337,8 @@ spec:
                   value: '{{workflow.parameters.profile}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
             template: deploy-cluster
@@ -2350,6 +2386,10 @@ spec:
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: mask
+                  value: '{{workflow.parameters.mask}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: create
                   value: '{{workflow.parameters.create}}'
                 - name: replace
@@ -2433,6 +2473,10 @@ spec:
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: mask
+                  value: '{{workflow.parameters.mask}}'
+                - name: ttl
+                  value: '{{workflow.parameters.ttl}}'
                 - name: create
                   value: '{{workflow.parameters.create}}'
                 - name: replace
@@ -2490,6 +2534,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: create
           - name: replace
           - name: parallel
@@ -2551,6 +2597,10 @@ spec:
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: mask
+                  value: '{{inputs.parameters.mask}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: create
                   value: '{{inputs.parameters.create}}'
                 - name: replace
@@ -2590,6 +2640,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: create
           - name: replace
           - name: parallel
@@ -2651,6 +2703,10 @@ spec:
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: mask
+                  value: '{{inputs.parameters.mask}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: create
                   value: '{{inputs.parameters.create}}'
                 - name: replace
@@ -2708,6 +2764,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: create
           - name: replace
           - name: parallel
@@ -2769,6 +2827,10 @@ spec:
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: mask
+                  value: '{{inputs.parameters.mask}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: create
                   value: '{{inputs.parameters.create}}'
                 - name: replace
@@ -2808,6 +2870,8 @@ spec:
           - name: like
           - name: abandon
           - name: dry-run
+          - name: mask
+          - name: ttl
           - name: create
           - name: replace
           - name: parallel
@@ -2869,6 +2933,10 @@ spec:
                   value: '{{inputs.parameters.abandon}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: mask
+                  value: '{{inputs.parameters.mask}}'
+                - name: ttl
+                  value: '{{inputs.parameters.ttl}}'
                 - name: create
                   value: '{{inputs.parameters.create}}'
                 - name: replace
@@ -3026,6 +3094,8 @@ spec:
           - memory={{=replace(inputs.parameters['memory'], '$', '$' + '$')}}
           - storage-class={{=replace(inputs.parameters['storage-class'], '$', '$' + '$')}}
           - profile={{=replace(inputs.parameters['profile'], '$', '$' + '$')}}
+          - mask={{=replace(inputs.parameters['mask'], '$', '$' + '$')}}
+          - ttl={{=replace(inputs.parameters['ttl'], '$', '$' + '$')}}
         command:
           - step
           - call
@@ -3139,6 +3209,10 @@ spec:
           - name: storage-class
             value: ''
           - name: profile
+            value: ''
+          - name: mask
+            value: ''
+          - name: ttl
             value: ''
       outputs:
         parameters:
