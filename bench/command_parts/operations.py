@@ -7,6 +7,7 @@ RUNS = (
     ("create-database", {"database": "sales"}),
     ("backup", {}),
     ("verify-backup", {}),
+    ("rehearse-migration", {"database": "sales", "sql": "CREATE TABLE notes (id INT PRIMARY KEY)"}),
     ("compare-members", {}),
     ("incident-report", {"wait_seconds": 0}),
     ("end-sessions", {"account": "sales"}),
@@ -21,6 +22,7 @@ RUNS = (
     ("repair-cluster", {}),
     ("rolling-restart", {}),
     ("scale-cluster", {"servers": 5}),
+    ("delete-cluster", {"dry_run": "false"}),
 )
 
 

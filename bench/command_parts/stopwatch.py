@@ -31,28 +31,32 @@ class Stopwatch:
     def time[Result](self, job: str, side: str, work: Callable[[], Result]) -> Result:
         started = time.monotonic()
         result = work()
-        self._seconds[job][side].append(round(time.monotonic() - started, 2))
-        click.echo(f"{job}, {side}: {self._seconds[job][side][-1]} s", err=True)
+        self.record(job, side, time.monotonic() - started)
         return result
+
+    def record(self, job: str, side: str, value: float) -> None:
+        """Add a measurement. It is in seconds, unless the job's name has another unit."""
+        self._seconds[job][side].append(round(value, 2))
+        click.echo(f"{job}, {side}: {value:.2f}", err=True)
 
     def share(self, side: str, measured: str, jobs: list[str]) -> None:
         """Use a side's times for the job `measured` also for those of the `jobs` that have run."""
         for job in self._seconds.keys() & jobs:
             self._seconds[job][side] = self._seconds[measured][side]
 
-    def tiphys(self, *arguments: str, job: str = "", may_fail: bool = False) -> str:
+    def tiphys(self, *arguments: str, job: str = "", side: str = "tiphys", may_fail: bool = False) -> str:
         """Time a command, and return its output. The job is named after its first two words by default."""
         job = job or " ".join(word for word in arguments[:2] if not word.startswith("-"))
         options = {"capture_output": True, "text": True, "env": self.platform.environment}
-        done = self.time(job, "tiphys", lambda: subprocess.run([TIPHYS, *arguments], **options))
+        done = self.time(job, side, lambda: subprocess.run([TIPHYS, *arguments], **options))
         assert may_fail or done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}"
         return done.stdout
 
-    def submit(self, runbook: str, job: str = "", **parameters: object) -> Finished:
+    def submit(self, runbook: str, job: str = "", side: str = "tiphys", **parameters: object) -> Finished:
         """Time a run from its submission to its result."""
         options = [word for name, value in parameters.items() for word in ("-p", f"{name.replace('_', '-')}={value}")]
         return Finished(
-            json.loads(self.tiphys("submit", runbook, *options, "--wait", "-o", "json", job=job or runbook))
+            json.loads(self.tiphys("submit", runbook, *options, "--wait", "-o", "json", job=job or runbook, side=side))
         )
 
     def primary(self, cluster: str) -> Target:
