@@ -95,6 +95,7 @@ nav:
       - access.md
       - deploy.md
       - create-database.md
+      - copies.md
       - credentials.md
       - resources.md
       - switch-primary.md

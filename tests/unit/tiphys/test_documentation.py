@@ -242,7 +242,7 @@ def test_examples_for_a_real_cluster_use_the_same_namespace_and_cluster():
         for command in re.findall(r"^ *(?:\$ )?((?:tiphys|kubectl|helm) .+)", text, re.MULTILINE):
             clusters = re.findall(r"(?:cluster=|innodbcluster |-c (?!mysql|'))([\w-]+)", command)
             has_namespace = "-n orders" in command or WITHOUT_NAMESPACE.search(command)
-            if not has_namespace or set(clusters) - {"shop", "shop2", "copy"}:
+            if not has_namespace or set(clusters) - {"shop", "shop2", "copy", "staging", "pr-17"}:
                 wrong.append((page.name, command))
     assert wrong == []
 
