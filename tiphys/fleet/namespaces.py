@@ -12,7 +12,10 @@ from steps.clients.kube.pods import name_of
 from steps.clients.s3.settings import Settings
 from steps.cluster.model.client import CLUSTERS
 from steps.cluster.model.labels import SCRATCH_LABEL
+from steps.cluster.model.operator.images import tag
+from steps.cluster.model.operator.server_container import SERVER_CONTAINER
 from steps.cluster.model.policy.declared import CONFIG_MAP, Declarations
+from steps.cluster.model.spec.innodbcluster import pod_name
 from steps.core.errors import StepError
 from tiphys.clients.declared import declarations_of
 from tiphys.clients.keyring import read_usable_keys
@@ -35,6 +38,7 @@ class Namespace:
     find_template: Callable[[str], Object | None] = lambda _: None
     keys: UsableKeys | None = None
     may_read_bucket: bool = True
+    find_version: Callable[[str], str] = lambda _: ""
 
 
 def list_clusters(cluster: UserClient) -> list[Object] | str:
@@ -99,6 +103,7 @@ def read_namespace(cluster: UserClient, name: str, known: Sequence[Object] | Non
             namespace.schedules = f"the schedules cannot be read: {error}"
         namespace.keys = read_usable_keys(cluster)
         namespace.find_template = functools.cache(functools.partial(_find_template, cluster))
+        namespace.find_version = functools.partial(_find_version, cluster)
     return namespace
 
 
@@ -107,6 +112,14 @@ def _find_template(cluster: UserClient, name: str) -> Object | None:
         return cluster.get("workflowtemplates", name)
     except StepError:
         return None
+
+
+def _find_version(cluster: UserClient, name: str) -> str:
+    """Return the MySQL version of a cluster's first server. The InnoDBCluster lacks one that the operator chose."""
+    try:
+        return tag(cluster.get("pods", pod_name(name, 0))["spec"], SERVER_CONTAINER)
+    except StepError:
+        return ""
 
 
 def _list_everywhere(cluster: UserClient, path: str, **query: str) -> list[Object]:

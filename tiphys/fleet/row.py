@@ -10,7 +10,6 @@ from steps.clients.kube.api import Object
 from steps.cluster.health.finding import UNKNOWN
 from steps.cluster.model.policy.expiry import expiry_of
 from steps.cluster.model.resource import Cluster
-from steps.core.documents import lookup
 
 MISSING = "missing"
 """Health status of a cluster that is listed in the tiphys-clusters ConfigMap but has no InnoDBCluster."""
@@ -57,11 +56,7 @@ class Row:
     mirrors: dict[str, datetime | None] = field(default_factory=dict)
     standby: dict[str, Any] | None = None
     as_of: datetime | None = None
-
-    @property
-    def version(self) -> str:
-        """The MySQL version in the spec, or else the one that the operator has chosen."""
-        return str(lookup(self.resource, "spec", "version") or lookup(self.resource, "status", "version") or "")
+    version: str = ""
 
     @property
     def expires(self) -> datetime | None:

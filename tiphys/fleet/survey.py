@@ -150,6 +150,7 @@ def _local_row(namespace: Namespace, name: str, resource: Object | None, buckets
             row.notes.append(note)
         row.notes += [finding.seen for finding in judge_declaration(namespace.declarations, Cluster(resource))]
         row.resource, row.runs = namespace.declarations.apply(Cluster(resource)), runs
+        row.version = row.resource.version or namespace.find_version(name)
         _add_schedules(row, row.resource, namespace, now)
         _add_role(row, row.resource, now)
         if move := active_move(Cluster(resource)):

@@ -71,8 +71,18 @@ def test_row_shows_each_value_and_reads_few_manifests(team, store, faulty):
     namespace.create("workflows", finished_run("failover-drill", {"verdict": ""}, cluster="orders"))
     faulty[1].meet()
     cells = output("-n", "shop").splitlines()[1].split()
+    assert cells.pop(1) == cluster["spec"]["version"]
     assert cells[:2] + cells[3:8] + cells[9:] == ["orders", "ok", "5h", "PASS", "3d", "6d", "to", "FAIL", "3h"]
     assert len([request for request in faulty[1].requests if "tiphys.json" in request.target]) == 4
+
+
+def test_version_that_the_operator_has_chosen_comes_from_the_first_server(team):
+    namespace, _ = team("chosen")
+    namespace.patch("innodbclusters", "db", {"spec": {"version": None}})
+    assert rows("-n", "chosen")["chosen", "db"]["version"] is None
+    spec = {"containers": [{"name": "mysql", "image": "localhost/community-server:8.4.6"}]}
+    namespace.create("pods", {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "db-0"}, "spec": spec})
+    assert rows("-n", "chosen")["chosen", "db"]["version"] == "8.4.6"
 
 
 def test_namespaces_that_share_a_bucket_and_a_cluster_name_see_only_their_own_backups(team, store):
