@@ -140,7 +140,7 @@ def _require_rules(tables: Sequence[_Table], rules: Rules) -> None:
     lines = [_suggested_entry(table) for table in lacking]
     log("mask-rules-missing", rules=lines)
     columns = [table.place(column.name) for table in lacking for column in table.missing]
-    reason = f"ConfigMap {rules.config_map} has no rule for {counted(len(columns), 'column')} ({join_names(columns)})"
+    reason = f"ConfigMap {rules.config_map} has no rule for {counted(len(columns), 'column')}: {join_names(columns, 3)}"
     action = f"Review these rules, and put them into {FILE} in place of any entries with the same names:"
     why = "Every column needs a rule." if len(lines) <= _MOST_SHOWN else "The log has the rules for the other tables."
     raise Refused.because([reason], advice=[manual("\n".join([action, *lines[:_MOST_SHOWN]]), why)])

@@ -136,7 +136,7 @@ def test_volumes_are_deleted_only_after_the_pods(kube: Kube) -> None:
     fields = {"name": f"{name}-0", "labels": labels}
     containers = [{"name": "main", "image": "localhost/host:1"}]
     kube.create("pods", {"apiVersion": "v1", "kind": "Pod", "metadata": fields, "spec": {"containers": containers}})
-    with pytest.raises(Temporary, match="1 pods of scratch cluster"):
+    with pytest.raises(Temporary, match="1 pods of cluster"):
         remove(kube, name, "verify-1", seconds=0.2)
     assert name not in names(kube, "innodbclusters")
     assert f"datadir-{name}-0" in names(kube, "persistentvolumeclaims")
@@ -181,7 +181,7 @@ def test_reap_continues_after_a_cluster_that_cannot_be_removed(kube: Kube, monke
     containers = [{"name": "main", "image": "localhost/host:1"}]
     fields = {"name": f"{created[0]}-0", "labels": labels}
     kube.create("pods", {"apiVersion": "v1", "kind": "Pod", "metadata": fields, "spec": {"containers": containers}})
-    with pytest.raises(Temporary, match=rf"1 pods of scratch cluster {created[0]}"):
+    with pytest.raises(Temporary, match=rf"1 pods of cluster {created[0]}"):
         reap.function(namespace=NAMESPACE)
     assert names(kube, "innodbclusters") == {"demo"}
     assert [entry.cluster for entry in journal.entries(kube)] == [created[0]], "the entry must remain for the next reap"
