@@ -83,7 +83,7 @@ class TemplateMigration:
         for _, child in child_runs.follow(self.kube, run, _FOLLOW_SECONDS):
             recorder.collect()
             if is_over(child):
-                failure = f"The run {run} of {template} failed: {child_runs.failure_message(child)}."
+                failure = f"The run of {template} failed. See `tiphys logs {run} -n {self.kube.namespace}`."
                 return failure if phase_of(child) in FAILED else ""
         raise VerdictAborted(f"The run {run} was deleted before it ended.")
 

@@ -10,7 +10,7 @@ from steps.backups.loading.row_values import without_row_values
 from steps.core.report import page
 from steps.core.report.junit import Suite
 from steps.core.report.verdict import MARKS, Outcome, seconds
-from steps.core.text import counted, format_bytes
+from steps.core.text import counted, format_bytes, sentence
 from steps.drills.schema_change.statements import Executed
 from steps.drills.schema_change.writers import Wait
 
@@ -27,6 +27,7 @@ class StatementResult:
     extra_bytes: int
     rows: int
     error: str
+    error_number: int
 
     @classmethod
     def of(cls, executed: Executed, waits: Sequence[Wait]) -> StatementResult:
@@ -45,7 +46,8 @@ class StatementResult:
             blocked_table=str(worst.table) if worst else "",
             extra_bytes=executed.extra_bytes,
             rows=executed.rows,
-            error=f"{without_row_values(executed.error)} ({executed.error_number})" if executed.error else "",
+            error=sentence(without_row_values(executed.error)) if executed.error else "",
+            error_number=executed.error_number,
         )
 
     def __str__(self) -> str:

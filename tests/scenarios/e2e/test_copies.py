@@ -166,7 +166,8 @@ from os import environ
 from mysql.connector import connect
 
 login = {key: environ[key] for key in ("host", "port", "user", "password", "database")}
-connect(use_pure=True, **login).cursor().execute("ALTER TABLE orders MODIFY total BIGINT")
+with connect(use_pure=True, **login) as connection:
+    connection.cursor().execute("ALTER TABLE orders MODIFY total BIGINT")
 """
 
 
