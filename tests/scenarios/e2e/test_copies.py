@@ -184,7 +184,8 @@ def test_rehearsal_runs_the_container_of_the_user(platform, bucket, source, opti
     spec = {"entrypoint": "migrate", "arguments": {"parameters": [{"name": "secret"}]}, "templates": [step]}
     platform.kube.create("workflowtemplates", object_of("WorkflowTemplate", "own", "argoproj.io/v1alpha1", spec=spec))
     done = platform.succeeds("rehearse-migration", cluster=source.name, template="own", max_write_downtime_seconds=600)
-    platform.kubectl("delete", "workflowtemplate/own", f"--filename={EXAMPLES / 'pipelines/migration-account.yaml'}")
+    platform.kube.delete("workflowtemplates", "own")
+    platform.kubectl("delete", f"--filename={EXAMPLES / 'pipelines/migration-account.yaml'}")
     [change] = [each for each in report_of(bucket, done)["statements"] if each["algorithm"]]
     assert (done.outputs["verdict"], change["algorithm"], change["blocked_table"]) == ("PASS", "COPY", "shop.orders")
     wait_for(lambda: not objects_of(platform, "verify-"), "the removal of the copy", 120)
