@@ -87,6 +87,8 @@ class Swap:
                 if (staged := self._names.staged(table)) in catalog.tables:
                     orphaned = [key for key in keys if key.parent not in catalog.tables]
                     self._add_missing_keys(connection, staged, orphaned, catalog)
+            if any(self._outward.values()):
+                catalog = self._read(connection)
         self._create_schemas(connection)
         to_lock = self._to_lock(catalog)
         if guard is None and self._swapped not in catalog.tables and all(map(self._is_private, to_lock)):
