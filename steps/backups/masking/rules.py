@@ -26,7 +26,7 @@ _QUOTES = frozenset("'\"`")
 
 @dataclass(frozen=True)
 class Rule:
-    """What happens to a column. Only the kind `sql` has an `expression`."""
+    """The rule for one column. Only the kind `sql` has an `expression`."""
 
     kind: str
     expression: str = ""
