@@ -121,7 +121,7 @@ def test_command_names_the_missing_right(api, command):
 
 def test_clusters_shows_the_last_check_and_a_command_that_a_viewer_can_run():
     text = tiphys("clusters")
-    assert re.search(r"^shop +ok \w+ +5h +none +unknown +unknown$", text, re.MULTILINE)
+    assert re.search(r"^shop +[\d.]+ +ok \w+ +5h +none +unknown +unknown$", text, re.MULTILINE)
     assert re.search(r"backups are as of the check \w+ ago", text)
     assert max(map(len, text.splitlines())) <= 80
     assert "91% full" in tiphys(re.findall(r"stock: see `tiphys (.+)`", text)[0])
