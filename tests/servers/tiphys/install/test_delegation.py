@@ -264,6 +264,8 @@ def test_parameters(users, runbook):
     safe = set(declarations()[runbook].webhook)
     if runbook == "deploy-cluster":
         safe.remove("drills")  # A delegate could otherwise allow drills on an existing cluster.
+    if runbook == "delete-cluster":
+        safe.remove("dry-run")  # A delegate could otherwise delete a permanent cluster.
     for name in (each["name"] for each in declared(template)):
         expected = "no-tags" if name in safe else "safe-parameters"
         assert submit(users, OPERATOR, runbook, **{name: "{{workflow.name}}"}) == expected, name
