@@ -5,7 +5,7 @@ import json
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from urllib.parse import unquote
+from urllib.parse import quote, unquote
 
 from steps.clients.kube.api import Object
 from steps.clients.kube.metadata import Meta
@@ -61,6 +61,13 @@ def grant_patterns(connection: Connection, schemas: Iterable[str]) -> list[str]:
     """Return for each schema the name in a grant that matches no other schema."""
     [(is_literal,)] = query(connection, "SELECT @@partial_revokes")
     return [name if is_literal else re.sub(r"([_%\\])", r"\\\1", name) for name in schemas]
+
+
+def secret_values(*, host: str, port: str, database: str, user: str, password: str) -> dict[str, str]:
+    """Return the content of a Secret with connection details."""
+    values = {"host": host, "port": port, "database": database, "user": user, "password": password}
+    encoded = {key: quote(value, safe="") for key, value in values.items()}
+    return values | {"uri": "mysql://{user}:{password}@{host}:{port}/{database}".format_map(encoded)}
 
 
 def is_secret_of(secret: Object, cluster: str, user: str) -> bool:

@@ -25,6 +25,7 @@ from steps.cluster.model.application_account import (
     grant_patterns,
     is_secret_of,
     read_accounts,
+    secret_values,
 )
 from steps.cluster.model.policy.expiry import end_of
 from steps.cluster.model.spec.innodbcluster import new_password
@@ -274,10 +275,10 @@ class CreateDatabase(Change[CreateDatabaseOptions, CreateDatabaseOutputs, _Found
                     query(connection, f"GRANT {granted} ON {quoted(pattern)}.* TO {quoted(found.user)}@'%'")
 
     def _create_secret(self, found: _Found) -> None:
-        values = {"host": f"{self.cluster}.{self.kube.namespace}.svc", "port": found.port, "database": found.database}
-        values |= {"user": found.user, "password": found.password}
-        encoded = {key: quote(value, safe="") for key, value in values.items()}
-        values["uri"] = "mysql://{user}:{password}@{host}:{port}/{database}".format_map(encoded)
+        host = f"{self.cluster}.{self.kube.namespace}.svc"
+        values = secret_values(
+            host=host, port=found.port, database=found.database, user=found.user, password=found.password
+        )
         marks = {ACCOUNT: f"{self.cluster}/{found.user}", UNFINISHED: digest(found.account.hash)}
         metadata = {"name": found.secret, "annotations": marks}
         self.kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": values})

@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from urllib.parse import quote
 
 lazy import mysql.connector
 
@@ -11,6 +10,7 @@ from steps.clients.kube.metadata import Meta
 from steps.clients.kube.pods import name_of
 from steps.clients.kube.workflows import FAILED, arguments_of, is_over, phase_of
 from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.cluster.model.application_account import secret_values
 from steps.cluster.model.client import Kube
 from steps.core.errors import BadParameters, VerdictAborted
 from steps.core.log import log
@@ -37,10 +37,10 @@ class Login:
 
     def values(self) -> dict[str, str]:
         """Return the keys that a Secret of `create-database` has."""
-        values = {"host": self.host, "port": str(SERVER_PORT), "database": self.database}
-        values |= {"user": self.credentials.user, "password": self.credentials.password}
-        encoded = {key: quote(value, safe="") for key, value in values.items()}
-        return values | {"uri": "mysql://{user}:{password}@{host}:{port}/{database}".format_map(encoded)}
+        account = self.credentials
+        return secret_values(
+            host=self.host, port=str(SERVER_PORT), database=self.database, user=account.user, password=account.password
+        )
 
 
 @dataclass(frozen=True)
