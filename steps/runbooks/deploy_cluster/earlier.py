@@ -20,6 +20,7 @@ from steps.cluster.model.policy.declared import with_declared
 from steps.cluster.model.resource import Cluster
 from steps.cluster.model.spec import innodbcluster
 from steps.cluster.model.spec.copy import spec_for
+from steps.cluster.model.spec.creation import is_created_by_this_run
 from steps.cluster.model.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest
 from steps.cluster.model.spec.references import excessive_access, exists, missing_objects
 from steps.cluster.model.spec.source import SourceSpec
@@ -86,7 +87,7 @@ def find_earlier(cluster: ClusterHandle, existing: Cluster | None, request: Clus
     Raises:
         Refused: The version of the volumes is unknown, or the recorded spec cannot be used.
     """
-    if existing and existing.is_initialized and not _is_retry(existing):
+    if existing and existing.is_initialized and not is_created_by_this_run(existing):
         return None
     claims = earlier_claims(cluster, existing)
     if not claims:
@@ -105,10 +106,6 @@ def find_earlier(cluster: ClusterHandle, existing: Cluster | None, request: Clus
     if existing:
         return _for_existing_resource(existing, earlier, record, servers_for(claims))
     return _for_new_resource(cluster, earlier, record)
-
-
-def _is_retry(existing: Cluster) -> bool:
-    return existing.annotations.get(CREATED_BY_ANNOTATION) == os.environ.get("TIPHYS_WORKFLOW", "")
 
 
 def _without(recorded: Mapping[str, str], decided: Mapping[str, str]) -> dict[str, str]:

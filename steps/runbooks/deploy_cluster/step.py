@@ -14,7 +14,6 @@ from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credenti
 from steps.cluster.model import options as shared
 from steps.cluster.model.client import CLUSTERS, Kube
 from steps.cluster.model.handle import ClusterHandle
-from steps.cluster.model.labels import CREATED_BY_ANNOTATION
 from steps.cluster.model.operator.data_volumes import class_in_spec
 from steps.cluster.model.operator.resources import spec_resources
 from steps.cluster.model.policy.declaration import JOIN_GUARD
@@ -27,7 +26,7 @@ from steps.cluster.model.spec import options as spec_options
 from steps.cluster.model.spec.amounts import differences, parse_cpu, parse_memory, resized
 from steps.cluster.model.spec.build import describe_size
 from steps.cluster.model.spec.containers import server_memory
-from steps.cluster.model.spec.creation import create_cluster, creation_warnings, plan_cluster
+from steps.cluster.model.spec.creation import create_cluster, creation_warnings, is_created_by_this_run, plan_cluster
 from steps.cluster.model.spec.innodbcluster import (
     DEFAULT_REQUEST,
     KEEP,
@@ -235,7 +234,7 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             patch = _allowed_difference(kube, existing, request, earlier).patch
             actions = _describe_patch(patch)
             actions += [f"give {pod} the members' settings" for pod in unconfigured_servers(existing)]
-            if request.profile and not _is_created_by_this_run(existing):
+            if request.profile and not is_created_by_this_run(existing):
                 warnings.append(f"{cluster} exists, and a profile applies only to a new cluster")
         else:
             planned = _valid_new_cluster(self.handle, request, earlier)
@@ -271,7 +270,7 @@ class Deployment(Change[DeployOptions, DeployClusterOutputs, _Found]):
             )
         if existing:
             labelled = Cluster(merge_specs(existing, {"metadata": {"labels": request.labels}}))
-            check_ttl(self.kube, labelled, ttl, is_new=_is_created_by_this_run(existing))
+            check_ttl(self.kube, labelled, ttl, is_new=is_created_by_this_run(existing))
 
     def _update_expiry(self) -> None:
         if self.options.ttl:
@@ -399,7 +398,7 @@ def create_or_update(cluster: ClusterHandle, request: ClusterRequest, earlier: E
     difference = _allowed_difference(cluster.kube, existing, request, earlier)
     for note in difference.notes:
         log("difference-ignored", cluster=cluster.name, what=note)
-    is_new = _is_created_by_this_run(existing)
+    is_new = is_created_by_this_run(existing)
     if not difference.patch:
         log("cluster-unchanged", cluster=cluster.name)
         return "created" if is_new else "unchanged"
@@ -411,14 +410,9 @@ def create_or_update(cluster: ClusterHandle, request: ClusterRequest, earlier: E
     return "created" if is_new else "changed"
 
 
-def _is_created_by_this_run(existing: Cluster) -> bool:
-    creator = existing.annotations.get(CREATED_BY_ANNOTATION)
-    return bool(creator) and creator == os.environ.get("TIPHYS_WORKFLOW")
-
-
 def _guarded_if_new(cluster: ClusterHandle, existing: Cluster | None, request: ClusterRequest) -> ClusterRequest:
     """Turn the join guard on for a new cluster, unless the request or the cluster's declaration decides it."""
-    is_new = existing is None or _is_created_by_this_run(existing)
+    is_new = existing is None or is_created_by_this_run(existing)
     if not is_new or request.join_guard != KEEP:
         return request
     is_decided = JOIN_GUARD in with_declared(cluster.kube, existing or Cluster(metadata={"name": cluster.name})).labels

@@ -24,6 +24,7 @@ from steps.cluster.model import options as shared
 from steps.cluster.model.options import RunOptions, resubmit
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.declared import read_declarations
+from steps.cluster.model.policy.masked import require_unmasked
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import ENDED_PHASES, read_restores
 from steps.cluster.state.topology import Topology, read_topology
@@ -121,6 +122,8 @@ class SqlImport(Change[ImportOptions, ImportOutputs, None]):
         return read_topology(self.handle.with_credentials(self.target.credentials))
 
     def plan(self) -> Plan[None]:
+        with self._deleting_rejected_upload():
+            require_unmasked(self.resource)
         if not (self.dry_run or approved_plan.exists() or read_declarations(self.kube).may_protect(self.resource)):
             return Plan()  # `apply` makes the same checks, so do not read a large file once more.
         with self._deleting_rejected_upload(), fail_on_sigterm():

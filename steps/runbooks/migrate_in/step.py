@@ -22,6 +22,7 @@ from steps.clients.mysql.name_pattern import NameList, split_patterns
 from steps.cluster.locks.hold import lock_refusals
 from steps.cluster.model import options as shared
 from steps.cluster.model.move_record import Move, Phase, active_move, last_move, store, update
+from steps.cluster.model.policy.masked import require_unmasked
 from steps.cluster.state.facts.read_servers import read_servers
 from steps.cluster.state.facts.read_volumes import read_volumes
 from steps.cluster.state.move_channel import CHANNEL, read_status
@@ -181,6 +182,7 @@ class Follow(MoveChange):
         ended = None if move else last_move(self.resource)
         if ended and ended.run == self.workflow:  # This is a retry of a run with follow=false.
             return Plan(found=_Found(move=ended), nothing_to_do="The copy is complete.")
+        require_unmasked(self.resource)
         shared.accepted_findings(self.options.accept, _ACCEPTABLE)
         server = self._source(move)
         if not self.options.dry_run:

@@ -50,6 +50,7 @@ from steps.cluster.model.options import RunOptions, resubmit
 from steps.cluster.model.options import dry_run as dry_run_option
 from steps.cluster.model.policy import approved_plan
 from steps.cluster.model.policy.approval import Approval, ApprovalOutputs, Asks
+from steps.cluster.model.policy.masked import require_unmasked
 from steps.cluster.state.restores.scope import read_existing_objects
 from steps.cluster.state.restores.state import read_restores
 from steps.core.advice import Risk, manual, offer
@@ -158,6 +159,7 @@ def recover_preflight(options: RecoverPreflightOptions) -> RecoverPreflightOutpu
     approval = Approval.of_preflight(kube, options, Asks.IN_PRODUCTION if options.replace else Asks.IF_PROTECTED)
     resource = kube.cluster(options.cluster)
     require_no_move(resource)
+    require_unmasked(resource)
     if (options.replace or multi_primary.read(resource)) and (reasons := lock_refusals(resource, options.workflow)):
         raise Refused.because(reasons)
     live = find_primary(ClusterHandle(kube, options.cluster))

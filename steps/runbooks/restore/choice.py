@@ -67,7 +67,7 @@ class BackupChoice[Options: BackupSelection]:
         self.recovery_target = _target_of(self.options, is_partial=is_partial)
         check_copy_options(options, self.lineage.role, replays=self.recovery_target is not None)
         if self.resource:
-            check_destination(self.kube, self.resource, options, self.workflow)
+            check_destination(self.kube, self.resource, options)
         self._is_replay_implied = self.options.until != options.until
         self._approval = Approval.of_change(options)
         self.asks = self._approval.is_needed

@@ -4,6 +4,7 @@ import os
 from contextlib import closing
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
+from functools import partial
 
 from steps.backups.binlogs.recovery_plan import RecoveryPlan
 from steps.backups.catalog.leases import read_lease
@@ -35,6 +36,7 @@ from steps.cluster.state.restores.recovery import RecoveryState, read_recovery
 from steps.core.declare import step
 from steps.core.errors import Refused
 from steps.core.termination import fail_on_sigterm
+from steps.runbooks.restore.copies import start_expiry
 from steps.runbooks.restore.create_copy import checked_copy
 from steps.runbooks.restore.options import NewClusterOptions
 
@@ -70,7 +72,8 @@ def clone_backup(options: NewClusterOptions) -> None:
             mark_new_cluster(resource)
             return resource, root_secret(cluster, new_password())
 
-        seed(kube, opened, cluster, build, servers=options.start_with)
+        on_creation = partial(start_expiry, kube, ttl=options.ttl)
+        seed(kube, opened, cluster, build, servers=options.start_with, on_creation=on_creation)
 
 
 def finish_clone(

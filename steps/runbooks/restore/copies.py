@@ -5,11 +5,13 @@ from steps.backups.loading.missing import MOST_NAMES
 from steps.backups.masking.plan import MaskedPlan
 from steps.backups.restore_role import RestoreRole
 from steps.cluster.model.client import Kube
-from steps.cluster.model.labels import CREATED_BY_ANNOTATION, MASKED_ANNOTATION
+from steps.cluster.model.labels import MASKED_ANNOTATION
 from steps.cluster.model.policy.declared import with_declared
-from steps.cluster.model.policy.expiry import check_ttl
+from steps.cluster.model.policy.expiry import check_ttl, set_expiry
+from steps.cluster.model.policy.masked import require_unmasked
 from steps.cluster.model.policy.production import is_production
 from steps.cluster.model.resource import Cluster
+from steps.cluster.model.spec.creation import is_created_by_this_run
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import log
 from steps.core.text import counted, join_names
@@ -23,21 +25,24 @@ def check_copy_options(options: BackupSelection, role: RestoreRole, *, replays: 
         raise BadParameters(f"Only a copy can have mask or ttl, but the role is {role}. Set role=copy.")
 
 
-def check_destination(kube: Kube, cluster: Cluster, options: BackupSelection, run: str) -> None:
+def check_destination(kube: Kube, cluster: Cluster, options: BackupSelection) -> None:
     """Raise Refused if an existing cluster is masked and the restore is not, or if it may not get the `ttl`."""
-    rules = cluster.annotations.get(MASKED_ANNOTATION)
-    if rules and not (options.mask or options.abandon):
-        raise Refused.because([f"{cluster.name} is masked, and accepts no unmasked restore: set mask={rules}"])
+    if not (options.mask or options.abandon):
+        require_unmasked(cluster)
     if options.ttl:
-        is_new = bool(run) and cluster.annotations.get(CREATED_BY_ANNOTATION) == run
-        check_ttl(kube, cluster, options.ttl, is_new=is_new)
+        check_ttl(kube, cluster, options.ttl, is_new=is_created_by_this_run(cluster))
+
+
+def start_expiry(kube: Kube, created: Cluster, ttl: str | None) -> None:
+    """Make a new cluster temporary at once, so that it also expires if its restore fails."""
+    if ttl:
+        set_expiry(kube, created, ttl)
 
 
 def refuse_masking_originals(kube: Kube, cluster: Cluster, backup: Backup | None) -> None:
     """Raise Refused if masked rows would be loaded into a cluster whose own rows are the originals."""
-    if MASKED_ANNOTATION in cluster.annotations:
-        return
-    is_source = backup is not None and (backup.namespace, backup.cluster) == (kube.namespace, cluster.name)
+    is_own_backup = backup is not None and (backup.namespace, backup.cluster) == (kube.namespace, cluster.name)
+    is_source = is_own_backup and MASKED_ANNOTATION not in cluster.annotations
     if is_source or is_production(with_declared(kube, cluster, strict=True).labels):
         what = "the source of the backup" if is_source else "a production cluster"
         raise Refused.because([f"{cluster.name} is {what}, so it cannot get masked rows: restore into another cluster"])

@@ -21,6 +21,7 @@ from steps.cluster.model.spec.source import SourceSpec
 from steps.core.declare import step
 from steps.core.log import log
 from steps.runbooks.restore import request
+from steps.runbooks.restore.copies import start_expiry
 from steps.runbooks.restore.options import NewClusterOptions
 
 
@@ -43,7 +44,8 @@ def create_copy(options: NewClusterOptions) -> None:
     with closing(options.location(options.namespace).open(4)) as bucket:
         found = request.resolve(handle, bucket, backup=options.backup, from_cluster=None, schemas=None, tables=None)
         source = source_for(handle, options.like, found.source, found.name, role=options.restore_role)
-    create(handle, source, sized_like(source, options.requested), options.start_with)
+    created = create(handle, source, sized_like(source, options.requested), options.start_with)
+    start_expiry(kube, created, options.ttl)
 
 
 def create(cluster: ClusterHandle, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Cluster:

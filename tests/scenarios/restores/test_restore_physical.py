@@ -16,6 +16,7 @@ from steps.backups.scratch.cluster import scratch_name
 from steps.clients.mysql.connection import query
 from steps.cluster.locks import journal
 from steps.cluster.model.credentials import root_credentials
+from steps.cluster.model.policy.expiry import expiry_of
 from steps.cluster.state.divergence import compare_members
 from steps.cluster.state.topology import server_addresses
 from steps.core.errors import StepError
@@ -57,6 +58,7 @@ def restore_with_killed_pod_and_sidecar(platform, **parameters):
         return kube.find("secrets", f"{COPY}-clone-donor")
 
     wait_for(has_donor, "the donor")
+    assert bool(expiry_of(kube.cluster(COPY))) == ("ttl" in parameters), "a copy must expire if its clone fails"
     kube.annotate("innodbclusters", COPY, {NO_SUPERVISOR: "true"})
 
     def on_first_server(*statements):
@@ -160,7 +162,7 @@ def test_physical_backup_is_restored_verified_and_used_for_one_table(platform, t
         assert refused.phase == "Failed" and "cannot clone" in platform.logs(refused), platform.logs(refused)
         assert not kube.find("innodbclusters", COPY) and not kube.find("secrets", f"{COPY}-root")
 
-        done = restore_with_killed_pod_and_sidecar(platform, like="backup", until=cutoff.isoformat())
+        done = restore_with_killed_pod_and_sidecar(platform, like="backup", until=cutoff.isoformat(), ttl="1d")
         print(done.outputs, platform.logs(done), sep="\n", flush=True)
         assert done.outputs["backup"] == backup and int(done.outputs["transactions"]) >= 50
         check_copy(platform, shop, cutoff, passwords)

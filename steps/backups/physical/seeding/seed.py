@@ -100,6 +100,7 @@ def seed(
     build: Callable[[], tuple[Object, Object]],
     seconds: float = STALL_SECONDS,
     servers: int = 1,
+    on_creation: Callable[[Cluster], None] = lambda _created: None,
 ) -> None:
     """Create a cluster from a backup, or continue an interrupted attempt.
 
@@ -109,6 +110,7 @@ def seed(
         build: Returns the InnoDBCluster and its root Secret. It is called only if the cluster does not exist.
         seconds: Maximum time for which the restore may make no progress.
         servers: Number of servers with which the cluster is created. They clone the backup at the same time.
+        on_creation: Called with the new InnoDBCluster before its servers clone the backup.
 
     Raises:
         Refused: The cluster could not use the backup, or exists and was not created from it. Nothing was changed.
@@ -138,6 +140,7 @@ def seed(
         clone = {"donorUrl": f"root@{donor.host}:{donor.port}", "secretKeyRef": {"name": f"{name}-clone-donor"}}
         if secret:
             cluster = _create(kube, backup, cluster, secret, clone)
+            on_creation(cluster)
         stack.enter_context(_donor_secret(kube, cluster, login))
         kube.patch_cluster(name, {"spec": {"initDB": {"clone": clone}}})
         log("clone-offered", backup=manifest.name, donor=f"{donor.host}:{donor.port}", bytes=donor.total)

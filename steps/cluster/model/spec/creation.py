@@ -172,6 +172,11 @@ def create_cluster(kube: Kube, resource: Cluster) -> Cluster:
     return Cluster(kube.create(CLUSTERS, resource))
 
 
+def is_created_by_this_run(existing: Cluster) -> bool:
+    creator = existing.annotations.get(CREATED_BY_ANNOTATION)
+    return bool(creator) and creator == os.environ.get("TIPHYS_WORKFLOW")
+
+
 def choose_secrets(cluster: ClusterHandle, spec: dict[str, Any], source: str) -> None:
     """Set the names of a restored cluster's TLS Secrets in `spec`.
 

@@ -16,6 +16,7 @@ from steps.backups.scratch.records import VerificationRequest
 from steps.clients.s3.bucket import Bucket
 from steps.cluster.model.handle import ClusterHandle
 from steps.cluster.model.labels import DRILLS_LABEL, ENVIRONMENT_LABEL
+from steps.cluster.model.policy.expiry import expiry_of
 from steps.cluster.model.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.cluster.model.spec.source import SourceSpec
 from steps.core.errors import BadParameters, Refused
@@ -232,6 +233,14 @@ def test_copy_is_reported_as_created_only_by_the_run_that_created_it(kube, back_
     assert create_or_update(ClusterHandle(kube, "copy"), request, earlier=None) == "created"
     monkeypatch.setenv("TIPHYS_WORKFLOW", "restore-second")
     assert create_or_update(ClusterHandle(kube, "copy"), request, earlier=None) == "unchanged"
+
+
+@pytest.mark.variation
+def test_copy_is_temporary_before_it_is_deployed(kube, back_up):
+    back_up(chart_cluster())
+    add_dependencies(kube)
+    run(create_copy, like="backup", start_with=1, ttl="1h")
+    assert expiry_of(kube.cluster("copy"))
 
 
 def test_all_missing_objects_are_named_before_anything_is_created(kube, back_up):

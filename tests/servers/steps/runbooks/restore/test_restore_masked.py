@@ -13,8 +13,9 @@ from steps.backups.masking.expressions import mask_of, width_of
 from steps.backups.masking.rules import Rule
 from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.clients.s3.bucket import Bucket
-from steps.cluster.model.labels import MASKED_ANNOTATION
+from steps.cluster.model.labels import ENVIRONMENT_LABEL, MASKED_ANNOTATION
 from steps.core.errors import BadParameters, Refused, StepError
+from steps.sql_import.stored_file import upload_file
 from tests.help.cluster.group_cluster import kube as kube  # Imported as a pytest fixture.
 from tests.help.cluster.group_cluster import place as place  # Imported as a pytest fixture.
 from tests.help.cluster.group_steps import backup, login, run
@@ -63,10 +64,11 @@ def cluster(group, kube, bucket, monkeypatch):
     kube.create("secrets", object_of("Secret", "demo-privsecrets", stringData=operator))
     kube.create("configmaps", object_of("ConfigMap", "masks", data={"rules.yaml": ""}))
     kube.annotate("innodbclusters", "demo", {MASKED_ANNOTATION: "masks"})
-    monkeypatch.setattr(Bucket, "from_environment", lambda connections: bucket)
+    monkeypatch.setattr(Bucket, "from_environment", lambda connections=0: bucket)
     monkeypatch.setattr(Bucket, "close", lambda self: None)
     yield
     as_new(group[0])
+    kube.label("innodbclusters", "demo", {ENVIRONMENT_LABEL: None})
     kube.delete("configmaps", "masks")
     for secret in kube.all("secrets"):
         if secret["metadata"]["name"] != "demo-secret":
@@ -155,7 +157,7 @@ def test_rules_that_are_missing_or_unsafe_are_refused(kube, shop, capfd):
             restore(kube, shop, rules)
     with pytest.raises(BadParameters, match="cannot be masked"):
         restore(kube, shop, replace=False, until="latest")
-    with pytest.raises(Refused, match="accepts no unmasked restore"):
+    with pytest.raises(Refused, match="accepts no unmasked rows: run restore with mask=masks"):
         run("restore", backup=shop, replace=True)
     with pytest.raises(Refused, match="only a new cluster can be made temporary"):
         restore(kube, shop, ttl="1h")
@@ -169,6 +171,25 @@ def test_rules_that_are_missing_or_unsafe_are_refused(kube, shop, capfd):
     with pytest.raises(Refused, match="is the source of the backup"):
         restore(kube, shop)
     assert sql("TABLE shop.sessions") == [("planted",)]
+
+
+def test_masked_cluster_that_has_become_production_keeps_its_rows(kube, shop):
+    kube.label("innodbclusters", "demo", {ENVIRONMENT_LABEL: "production"})
+    with pytest.raises(Refused, match="is a production cluster"):
+        restore(kube, shop)
+    assert sql("TABLE shop.sessions") == [("planted",)]
+
+
+def test_other_runbooks_load_no_unmasked_rows(kube, bucket):
+    upload = upload_file(bucket, [b"CREATE SCHEMA leaked; CREATE TABLE leaked.t (id INT PRIMARY KEY);"], None)
+    for step, parameters in {
+        "import-sql": {"file": upload},
+        "migrate-in": {"source": "production"},
+        "recover-preflight": {"tables": "shop.customers", "until": "latest"},
+    }.items():
+        with pytest.raises(Refused, match="accepts no unmasked rows"):
+            run(step, **parameters)
+    assert not sql("SHOW DATABASES LIKE 'leaked'") and not bucket.keys(upload)
 
 
 TYPES = {
