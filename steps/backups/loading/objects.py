@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from itertools import pairwise
 
 lazy import mysql.connector
@@ -26,6 +27,8 @@ Strict mode affects which columns of a view are nullable. MySQL does not record 
 the default, strict mode, is assumed.
 """
 
+_CREATE = re.compile(r"^((?:/\*!\d+ )?CREATE) ")
+_DROP = re.compile(r"(?:/\*!\d+ )?DROP ")
 _NAME = re.compile(r"'((?:[^'\\]|''|\\.)*)'@'((?:[^'\\]|''|\\.)*)'")
 
 
@@ -53,7 +56,37 @@ def create_objects(connection: Connection, plan: RestorePlan, missing: MissingOb
 
 
 def create_views(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:
-    """Create the plan's views. Each existing view is replaced by a placeholder until its real definition is created."""
+    """Create the plan's views, each after those that it selects from. An existing view is replaced atomically."""
+
+    def created(schema: str, view: ViewPlan) -> bool:
+        todo = (
+            replace(each, sql=_CREATE.sub(r"\1 OR REPLACE ", each.sql))
+            for each in statements(view.ddl)
+            if not _DROP.match(each.sql)
+        )
+        query(connection, f"USE {quoted(schema)}")
+        try:
+            run_statements(connection, f"view {view.name}", todo)
+        except StepError:
+            return False
+        return True
+
+    query(connection, f"SET SESSION sql_mode = '{VIEW_SQL_MODE}'")
+    views = dependents_first(plan.schemas)
+    refused = [(schema, view) for schema, view in reversed(views) if not created(schema, view)]
+    again = {view for schema, view in reversed(refused) if not created(schema, view)}
+    # MySQL rejects a new view if it selects from a view whose definer does not exist.
+    # The rejected views are therefore created again, together with the views that they select from.
+    for schema, view in views:
+        if any(quoted(view.name.removeprefix(f"{schema}.")) in other.ddl for other in again):
+            again.add(view)
+    _create_on_placeholders(connection, [(schema, view) for schema, view in views if view in again], missing)
+
+
+def _create_on_placeholders(
+    connection: Connection, views: Sequence[tuple[str, ViewPlan]], missing: MissingObjects
+) -> None:
+    """This is slow for nested views, because MySQL checks all dependents of a view whenever it is replaced."""
 
     def create(schema: str, view: ViewPlan, sql: str, recorder: MissingObjects | None) -> None:
         query(connection, f"USE {quoted(schema)}")
@@ -61,8 +94,7 @@ def create_views(connection: Connection, plan: RestorePlan, missing: MissingObje
             # Drop the rejected view's placeholder, which could be mistaken for the real view.
             query(connection, f"DROP VIEW IF EXISTS {quoted(view.name.removeprefix(f'{schema}.'))}")
 
-    query(connection, f"SET SESSION sql_mode = '{VIEW_SQL_MODE}'")
-    views, refused = dependents_first(plan.schemas), []
+    refused = []
     # Create placeholders for all views first, because a view can depend on a view in any schema.
     for schema, view in views:
         create(schema, view, view.before, missing)
@@ -85,8 +117,8 @@ _QUOTED = re.compile(r"(?:`[^`]*`)+|'(?:[^'\\]|\\.)*+'", re.DOTALL)
 def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]]:
     """Return each view with its schema, ordered so that dependent views come before the views they use.
 
-    MySQL cannot create a view on top of a view whose definer does not exist. The restore first creates a placeholder
-    for every view. With this order, each view is built on placeholders, which almost always avoids that error.
+    MySQL cannot create a view on top of a view whose definer does not exist. In this order, each such view is built on
+    placeholders, which almost always avoids that error.
     """
     views = {
         (schema.name, view.name.removeprefix(f"{schema.name}.")): view for schema in schemas for view in schema.views

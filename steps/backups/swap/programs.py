@@ -11,15 +11,14 @@ from dataclasses import replace
 from itertools import groupby
 
 from steps.backups.dump_format.ddl_reader import Statement, statements
-from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan, ViewPlan
+from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan
 from steps.backups.loading.missing import MissingObjects
-from steps.backups.loading.objects import VIEW_SQL_MODE, create_views, dependents_first, run_statements
+from steps.backups.loading.objects import create_views, run_statements
 from steps.backups.swap import displaced_tables
 from steps.backups.swap.catalog import read_catalog
 from steps.backups.swap.displaced_tables import Move
 from steps.backups.swap.staging import TemporaryNames, create_schema_statement, qualified
 from steps.clients.mysql.connection import Connection, query, quoted
-from steps.core.errors import StepError
 
 _ORDER = (("library",), ("function", "procedure"))
 """The order in which stored programs are created. Libraries are first, because routines depend on them."""
@@ -27,8 +26,6 @@ _ORDER = (("library",), ("function", "procedure"))
 _Programs = dict[tuple[str, str], list[Statement]]
 """The statements that create each stored program, by its kind and its qualified name."""
 
-_CREATE = re.compile(r"^((?:/\*!\d+ )?CREATE) ")
-_DROP = re.compile(r"(?:/\*!\d+ )?DROP ")
 _USING = re.compile(r"^\s*USING \(.*", re.MULTILINE)
 
 
@@ -131,32 +128,8 @@ def _create_changed_routines(
 
 
 def _replace_views(connection: Connection, plan: RestorePlan, missing: MissingObjects) -> None:
-    def created(schema: str, view: ViewPlan) -> bool:
-        todo = (
-            replace(each, sql=_CREATE.sub(r"\1 OR REPLACE ", each.sql))
-            for each in statements(view.ddl)
-            if not _DROP.match(each.sql)
-        )
-        query(connection, f"USE {quoted(schema)}")
-        try:
-            run_statements(connection, f"view {view.name}", todo)
-        except StepError:
-            return False
-        return True
-
-    query(connection, f"SET SESSION sql_mode = '{VIEW_SQL_MODE}'")
-    views = dependents_first(plan.schemas)
-    refused = [(schema, view) for schema, view in reversed(views) if not created(schema, view)]
-    again = {view for schema, view in reversed(refused) if not created(schema, view)}
-    # Recreate the rejected views together with the views that they select from.
-    # MySQL rejects a new view if it selects from a view whose definer does not exist.
-    # `create_views` avoids the definer error by temporarily replacing each underlying view with a placeholder.
-    for schema, view in views:
-        if any(quoted(view.name.removeprefix(f"{schema}.")) in other.ddl for other in again):
-            again.add(view)
-    schemas = (replace(each, views=tuple(view for view in each.views if view in again)) for each in plan.schemas)
-    create_views(connection, replace(plan, schemas=tuple(schemas)), missing)
-    wanted = {(schema, view.name.removeprefix(f"{schema}.")) for schema, view in views}
+    create_views(connection, plan, missing)
+    wanted = {(each.name, view.name.removeprefix(f"{each.name}.")) for each in plan.schemas for view in each.views}
     if whole := [schema.name for schema in _whole(plan)]:
         for name in sorted(read_catalog(connection, whole).views - wanted):
             if not plan.coverage.leaves_out("table", *name):

@@ -1,4 +1,4 @@
-"""A restore creates each view before the views that it selects from."""
+"""Tests of the order of views, in which each precedes the views that it selects from."""
 
 from types import SimpleNamespace
 
