@@ -7,6 +7,7 @@ the mysql client.
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import cache
 
 from steps.clients.mysql.connection import QUOTED_NAME, unquoted
 
@@ -99,7 +100,7 @@ class _Reader:
         while end < len(text) and not text.startswith(self._delimiter, end):
             # A literal or a comment is passed as a whole, because a delimiter in it does not end the statement.
             token = self.literal_or_comment.match(text, end)
-            end = self._token_end(token) if token else _plain_end(text, end, self._delimiter)
+            end = self._token_end(token) if token else _plain_end(text, end, self._delimiter[0])
         self._position = end + len(self._delimiter)
         return text[start:end].strip()
 
@@ -131,11 +132,16 @@ def _at_line_start(text: str, position: int) -> re.Match[str] | None:
     return _DELIMITER.match(text, line) if not text[line:position].strip() else None
 
 
-def _plain_end(text: str, position: int, delimiter: str) -> int:
-    """Return the first index after `position` at which a literal, a comment or a delimiter may start."""
-    special = re.compile(r"['\"`#/$-]|" + re.escape(delimiter))
-    match = special.search(text, position + 1)
-    return match.start() if match else len(text)
+def _plain_end(text: str, position: int, delimiter_start: str) -> int:
+    """Return the first index after `position` at which a string, a comment or a delimiter may start."""
+    match = _plain_text(delimiter_start).match(text, position + 1)
+    return match.end() if match else position + 1
+
+
+@cache
+def _plain_text(delimiter_start: str) -> re.Pattern[str]:
+    start = re.escape(delimiter_start)
+    return re.compile(rf"(?:[^{start}'\"`#/$-]++|(?!{start})`[^`]*+`)++")
 
 
 @dataclass(frozen=True, slots=True)

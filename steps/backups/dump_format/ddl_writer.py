@@ -338,16 +338,20 @@ def triggers(connection: Connection, header: Header, schema: str, name: str, nam
     return text + "\n"
 
 
+_ATTRIBUTES = "SELECT user, host, CAST(attribute AS CHAR) FROM information_schema.user_attributes"
+
+
 def users(connection: Connection, header: Header, accounts: list[tuple[str, str]]) -> str:
     """Return the content of ``@.users.sql``, which creates accounts and roles and then grants their privileges."""
     query(connection, "SET SESSION print_identified_with_as_hex = ON")
     text = f"{header.of()}--\n-- Dumping user accounts\n--\n"
     grants = ""
+    attributes = {(_text(user), _text(host)): _text(value) for user, host, value in query(connection, _ATTRIBUTES)}
     for account in accounts:
         account_sql, label = sql_account(account), account_literal(account)
         created = next(iter(_show_create(connection, f"SHOW CREATE USER {account_sql}").values()))
         created = created.replace("CREATE USER", "CREATE USER IF NOT EXISTS", 1)
-        created = _with_attribute(connection, account, created)
+        created = _with_attribute(created, attributes.get(account, ""))
         default = ""
         # Set the default roles after all accounts exist, because a role may be created after an account that uses it.
         if " DEFAULT ROLE " in created:
@@ -361,17 +365,11 @@ def users(connection: Connection, header: Header, accounts: list[tuple[str, str]
     return f"{text}{grants}\n-- End of dumping user accounts\n\n"
 
 
-def _with_attribute(connection: Connection, account: tuple[str, str], created: str) -> str:
+def _with_attribute(created: str, attribute: str) -> str:
     """Return a CREATE USER statement with the account's ATTRIBUTE clause corrected.
 
     SHOW CREATE USER replaces emoji in that clause with question marks.
     """
-    rows = query(
-        connection,
-        "SELECT CAST(attribute AS CHAR) FROM information_schema.user_attributes WHERE user = %s AND host = %s",
-        list(account),
-    )
-    attribute = _text(rows[0][0]) if rows else ""
     if all(ord(character) <= 0xFFFF for character in attribute):
         return created
     literal = attribute.replace("\\", "\\\\").replace("'", "''")

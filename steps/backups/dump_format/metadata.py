@@ -20,9 +20,10 @@ from steps.cluster.model.operator.names import SYSTEM_SCHEMAS
 from steps.cluster.state.restores.scope import Scope
 from steps.core.errors import BadParameters, Refused
 from steps.core.log import Progress
+from steps.core.threads import map_in_threads
 
 CONCURRENCY = 8
-"""Number of metadata files to read concurrently. A dump has several such files for each table."""
+"""Number of tables, and also of schemas, whose metadata is read concurrently. Each has several files."""
 
 CAPABILITIES = ("partition_awareness", layout.MULTIFILE)
 """The dump capabilities that Tiphys supports.
@@ -282,7 +283,11 @@ def read_plan(
     # Reading the metadata is usually quick, so its completion is not logged.
     bar = Progress("backup metadata", sum(file.endswith(".json") for file in reader.sizes), "tables")
     with ThreadPoolExecutor(CONCURRENCY) as pool:
-        schemas = tuple(_schema(reader, pool, name, instance.basenames, chosen.get(name), bar) for name in names)
+
+        def read_schema(name: str) -> SchemaPlan:
+            return _schema(reader, pool, name, instance.basenames, chosen.get(name), bar)
+
+        schemas = tuple(map_in_threads(read_schema, names, CONCURRENCY))
     plan = RestorePlan(
         place=source.place,
         fingerprint=fingerprint,

@@ -219,9 +219,12 @@ class Reader:
             chunk = Chunk(task.base, number, False)
             self.work.add(ChunkTask(task.source, chunk, keys, rows * task.row_bytes, counted_rows))
             number, keys, rows = number + 1, next_keys, next_rows
-        weight = rows * task.row_bytes if number else task.weight
-        self.work.add(ChunkTask(task.source, Chunk(task.base, number, True), keys, weight))
+        last = ChunkTask(task.source, Chunk(task.base, number, True), keys, rows * task.row_bytes)
+        if number:
+            self.work.add(last)
         self.work.cut()
+        if not number:
+            self._process(last)  # Later, the table would have left the server's cache of open tables.
 
     def _rows(self, source: TableSource, keys: KeyRange, counted_rows: int | None) -> Iterator[Block]:
         if counted_rows:

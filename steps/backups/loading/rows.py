@@ -419,7 +419,8 @@ def load_batch(connection: Connection, file: str, statement: LoadStatements, pie
 
 def _execute(connection: Connection, file: str, statement: LoadStatements, pieces: RowBatches) -> tuple[int, int]:
     """Run the statement, and return the numbers of rows and of warnings."""
-    query(connection, f"SET {EMPTY_ENUMS} = 0")
+    if EMPTY_ENUMS in statement.strict:
+        query(connection, f"SET {EMPTY_ENUMS} = 0")
     connection.local_data = pieces
     cursor = connection.cursor()
     try:

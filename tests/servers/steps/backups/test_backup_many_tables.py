@@ -70,7 +70,26 @@ def test_each_table_costs_a_few_queries_and_no_new_connection(
             query(connection, "DROP SCHEMA many")
             return found
 
-        for few, many, queries in zip(costs(FEW), costs(2 * FEW), (7, 13), strict=True):
+        for few, many, queries in zip(costs(FEW), costs(2 * FEW), (7, 12), strict=True):
             assert many["Connections"] == few["Connections"]
             assert 1 < round((many["Questions"] - few["Questions"]) / FEW) <= queries
             assert 2 * FEW < many["requests"] - few["requests"] <= 5 * FEW
+
+
+def test_nested_views_are_created_only_once(server: Server, bucket: Bucket):
+    with session(STANDALONE, 3306, ROOT) as connection:
+
+        def created() -> int:
+            return int(query(connection, "SHOW GLOBAL STATUS LIKE 'Com_create_view'")[0][1])
+
+        query(connection, "CREATE SCHEMA nested")
+        query(connection, "CREATE VIEW nested.v5 AS SELECT 7 AS n")
+        for number in reversed(range(5)):
+            query(connection, f"CREATE VIEW nested.v{number} AS SELECT n FROM nested.v{number + 1}")
+        job = BackupJob(alone(STANDALONE, unique_cluster()), ROOT, bucket, "tiphys", Selection(("nested",)), parallel=2)
+        source = S3Source(bucket, backup_prefix(back_up(job)[0].name))
+        query(connection, "DROP SCHEMA nested")
+        before = created()
+        restore_from(source, Target(STANDALONE, ROOT), name="b", only=["nested"])
+        assert (created() - before, query(connection, "TABLE nested.v0")) == (6, [(7,)])
+        query(connection, "DROP SCHEMA nested")
