@@ -5,6 +5,7 @@ They are stored in the cluster, because a run that was killed during the swap ca
 """
 
 import json
+import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Any
@@ -13,7 +14,7 @@ from steps.backups.dump_format import ddl_writer, layout
 from steps.backups.dump_format.coverage import Coverage
 from steps.backups.dump_format.ddl_reader import create_table, table_shape
 from steps.backups.dump_format.metadata import ChunkFile, RestorePlan, SchemaPlan, TablePlan, ViewPlan
-from steps.backups.swap.catalog import read_catalog
+from steps.backups.dump_format.server_schema import SchemaInfo, Selection, read_schemas
 from steps.backups.swap.constraints import planned_constraints
 from steps.backups.swap.staging import Name, TemporaryNames, qualified
 from steps.clients.mysql.connection import Connection, query, quoted
@@ -22,10 +23,6 @@ from steps.cluster.state.restores.state import SCHEMA, Restore
 _TABLE = f"{SCHEMA}.import_definitions"
 _HEADER = ddl_writer.Header("", "")
 _KINDS = frozenset({"table", "function", "procedure", "library", "event", "trigger"})
-_TRIGGERS = (
-    "SELECT trigger_name FROM information_schema.triggers WHERE trigger_schema = %s AND event_object_table = %s"
-    " ORDER BY action_order, trigger_name"
-)
 
 
 def save_definitions(
@@ -36,14 +33,16 @@ def save_definitions(
     Args:
         views: The SQL of each view. Views are not staged, because they may use tables that the file does not contain.
     """
-    schemas = TemporaryNames(state).schemas
+    names = TemporaryNames(state)
+    schemas = names.schemas
+    staged = {each.name: each for each in read_schemas(connection, Selection(include=(f"{names.prefix}*",)))}
+    live_names = {quoted(staging): json.dumps(quoted(live))[1:-1] for live, staging in schemas.items()}
+    staging_name = re.compile(rf"`{names.prefix}\d+`")
     texts = []
     for live, staging in schemas.items():
-        stored = _read_schema(connection, staging, {name for schema, name in enabled_events if schema == live})
+        stored = _read_schema(connection, staged[staging], {name for schema, name in enabled_events if schema == live})
         text = json.dumps({**stored, "views": {name: sql for (schema, name), sql in views.items() if schema == live}})
-        for other_live, other_staging in schemas.items():
-            text = text.replace(quoted(other_staging), json.dumps(quoted(other_live))[1:-1])
-        texts.append(text)
+        texts.append(staging_name.sub(lambda found: live_names.get(found[0], found[0]), text))
     store(connection, state, texts)
     for (schema, table), keys in planned_constraints(read_plan(connection, state))[1].items():
         for key in keys:
@@ -61,25 +60,19 @@ def store(connection: Connection, state: Restore, texts: Iterable[str]) -> None:
         query(connection, f"INSERT INTO {_TABLE} VALUES (%s, %s, %s)", [state.id, number, text])
 
 
-def _read_schema(connection: Connection, schema: str, enabled_events: Collection[str]) -> dict[str, Any]:
-    def names(sql: str, *more: str) -> list[str]:
-        return [str(row[0]) for row in query(connection, sql, [schema, *more])]
-
-    routines = "SELECT routine_name FROM information_schema.routines WHERE routine_schema = %s AND routine_type = %s"
-    sql = ddl_writer.schema(
-        connection, _HEADER, schema, functions=names(routines, "FUNCTION"), procedures=names(routines, "PROCEDURE")
-    )
-    for event in names("SELECT event_name FROM information_schema.events WHERE event_schema = %s"):
+def _read_schema(connection: Connection, staged: SchemaInfo, enabled_events: Collection[str]) -> dict[str, Any]:
+    schema = staged.name
+    sql = ddl_writer.schema(connection, _HEADER, schema, functions=staged.functions, procedures=staged.procedures)
+    for event in staged.events:
         definition = ddl_writer.schema(connection, _HEADER, schema, events=[event])
         sql += definition.replace(" PRESERVE DISABLE ", " PRESERVE ENABLE ", 1 if event in enabled_events else 0)
     tables = {}
-    for _, name in sorted(read_catalog(connection, [schema]).tables):
-        triggers = names(_TRIGGERS, name)
-        tables[name] = [
-            ddl_writer.table(connection, _HEADER, schema, name),
-            ddl_writer.triggers(connection, _HEADER, schema, name, triggers) if triggers else "",
+    for table in sorted(staged.tables, key=lambda each: each.name):
+        tables[table.name] = [
+            ddl_writer.table(connection, _HEADER, schema, table.name),
+            ddl_writer.triggers(connection, _HEADER, schema, table.name, table.triggers) if table.triggers else "",
         ]
-        for trigger in triggers:
+        for trigger in table.triggers:
             query(connection, f"DROP TRIGGER {qualified((schema, trigger))}")
     return {"sql": sql, "tables": tables}
 

@@ -186,7 +186,7 @@ def _schemas(
     with_columns = _by_schema(connection, list(views), "table_name", "columns")
     events = _by_schema(connection, schemas, "event_name", "events", "event_schema")
     routines = _by_schema(connection, schemas, "routine_name, routine_type", "routines", "routine_schema")
-    libraries = _libraries(connection, schemas)
+    libraries = libraries_by_schema(connection, schemas)
 
     def describe(schema: str) -> SchemaInfo:
         valid_views = {str(name) for (name,) in with_columns[schema]}  # The server lists no columns for a broken one.
@@ -206,10 +206,10 @@ def _schemas(
 
 def read_libraries(connection: Connection, schema: str) -> list[str]:
     """Return the names of a schema's stored libraries, such as JavaScript ones. They require MySQL 9.2 or later."""
-    return [name for names in _libraries(connection, [schema]).values() for name in names]
+    return [name for names in libraries_by_schema(connection, [schema]).values() for name in names]
 
 
-def _libraries(connection: Connection, schemas: Sequence[str]) -> dict[str, list[str]]:
+def libraries_by_schema(connection: Connection, schemas: Sequence[str]) -> dict[str, list[str]]:
     exists_sql = "SELECT 1 FROM information_schema.tables WHERE table_schema = 'information_schema' AND table_name = %s"
     if not query(connection, exists_sql, ["LIBRARIES"]):
         return {}

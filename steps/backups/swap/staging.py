@@ -4,6 +4,7 @@ import hashlib
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from steps.backups.dump_format.ddl_reader import CREATE_SCHEMA, create_table, statements
 from steps.backups.dump_format.metadata import RestorePlan, SchemaPlan, TablePlan, ViewPlan
@@ -48,7 +49,7 @@ class TemporaryNames:
         """The name of the account with which an import fills the staging schemas."""
         return f"{self.prefix}import"
 
-    @property
+    @cached_property
     def schemas(self) -> dict[str, str]:
         """Staging schema names, keyed by live schema.
 

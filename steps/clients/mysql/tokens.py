@@ -114,18 +114,24 @@ class Cursor:
 
     def skip_to(self, *words: str) -> str:
         """Advance past the next token outside parentheses that is one of `words`, and return its word."""
-        while self and self.peek().word not in words:
-            self.skip()
+        tokens = self.tokens
+        while self.at < len(tokens) and (word := tokens[self.at].word) not in words:
+            self.at = self._group_end() if word == "(" else self.at + 1
         return self.take().word
 
     def skip(self) -> None:
         """Move past the next token, or past the whole group if it opens a parenthesis."""
+        if self:
+            self.at = self._group_end()
+
+    def _group_end(self) -> int:
         depth = 0
-        while self:
-            word = self.take().word
+        for at in range(self.at, len(self.tokens)):
+            word = self.tokens[at].word
             depth += (word == "(") - (word == ")")
             if depth <= 0:
-                return
+                return at + 1
+        return len(self.tokens)
 
     def group(self) -> Cursor:
         """Consume the next parenthesized group and return its content, which is empty if no group follows."""

@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple
 
 from steps.backups.dump_format import ddl_writer
-from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS, read_libraries
+from steps.backups.dump_format.server_schema import SYSTEM_SCHEMAS, libraries_by_schema
 from steps.clients.mysql.connection import Connection, query
 from steps.clients.mysql.tokens import ANSI_QUOTES, Cursor, Name, tokenize
 from steps.sql_import.reading.model import Key, key_of
@@ -46,7 +46,8 @@ def list_schemas(connection: Connection) -> set[str]:
 def list_objects(connection: Connection) -> dict[Key, Item]:
     """Return the objects outside the system schemas. Triggers are last, in their firing order."""
     schemas, items = list_schemas(connection), {}
-    libraries = [("library", schema, name, "", 0) for schema in schemas for name in read_libraries(connection, schema)]
+    listed = libraries_by_schema(connection, sorted(schemas))
+    libraries = [("library", schema, name, "", 0) for schema, names in listed.items() for name in names]
     for kind, schema, name, table, _ in [*libraries, *query(connection, _OBJECTS)]:
         if schema in schemas:
             key = key_of(kind, Name(schema, name))
