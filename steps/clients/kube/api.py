@@ -20,6 +20,7 @@ from steps.clients.kube.bodies import access_review, decode_secret, delete_optio
 from steps.clients.kube.connection import CONNECT_SECONDS, Connection, NoAnswer, is_eviction, read_body
 from steps.clients.kube.errors import ApiError, NotFound, Unreachable, error_for_status
 from steps.clients.kube.kubeconfig import Kubeconfig
+from steps.clients.kube.loading import load_official_client
 from steps.core import fence, polling
 from steps.core.activity import working
 from steps.core.errors import BadParameters, Temporary
@@ -361,6 +362,7 @@ def open_connection() -> Connection:
     Raises:
         BadParameters: Neither is available, or the kubeconfig is invalid.
     """
+    load_official_client()
     loader: Any = config  # The official Kubernetes client has no type hints for this module.
     path = os.environ.get("KUBECONFIG")
     try:

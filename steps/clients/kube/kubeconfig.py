@@ -19,6 +19,7 @@ lazy from kubernetes.config import kube_config
 
 from steps.clients.kube.connection import Connection
 from steps.clients.kube.credential_plugin import run_plugin
+from steps.clients.kube.loading import load_official_client
 from steps.clients.proxy import Proxy
 
 _AUTHORITY = "certificate-authority-data"
@@ -165,7 +166,7 @@ class Kubeconfig:
         raise ValueError(f"the user of context {self.context} is missing or has no credentials")
 
     def _load(self, cluster: Mapping[str, Any], user: Mapping[str, Any]) -> Any:
-
+        load_official_client()
         client: Any = kube_config  # The official Kubernetes client has no type hints for this module.
         document = {
             "contexts": [{"name": "only", "context": {"cluster": "only", "user": "only"}}],

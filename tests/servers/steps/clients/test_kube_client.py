@@ -1,9 +1,12 @@
 """Tests of the steps' Kubernetes client against a real API server: objects, patches, errors and exit codes."""
 
 import base64
+import subprocess
+import sys
 from contextlib import closing
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -142,6 +145,29 @@ def test_missing_kubeconfig_error_says_what_to_set(monkeypatch: pytest.MonkeyPat
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "missing"))
     with pytest.raises(BadParameters, match="missing is not usable"):
         client.connect("tiphys")
+
+
+IN_A_POD = """
+import sys
+from steps.clients.kube.api import open_connection
+from steps.clients.kube.loading import load_official_client
+load_official_client()
+account = sys.modules["kubernetes.config.incluster_config"]
+account.SERVICE_TOKEN_FILENAME, account.SERVICE_CERT_FILENAME = sys.argv[1:]
+connection = open_connection()
+print(*connection.headers().values(), connection.request("GET", "/readyz").status)
+print(sys.get_lazy_imports(), sys.get_lazy_imports_filter())
+print(sorted({"pydantic", "oauthlib", "requests"} & sys.modules.keys()))
+"""
+
+
+def test_step_in_a_pod_connects_without_loading_unneeded_libraries(api: ApiServer, tmp_path: Path) -> None:
+    (token := tmp_path / "token").write_text("expired")
+    authority = api.home / f"apiserver-{api.settings.api_host}.crt"
+    address = urlsplit(api.settings.api_tls_url)
+    pod = {"KUBERNETES_SERVICE_HOST": address.hostname, "KUBERNETES_SERVICE_PORT": str(address.port)}
+    done = subprocess.run([sys.executable, "-c", IN_A_POD, token, authority], capture_output=True, text=True, env=pod)
+    assert done.stdout == "bearer expired 401\nnormal None\n[]\n", done.stderr
 
 
 def test_exec_in_a_missing_pod_raises_not_found(kube: Kube) -> None:
