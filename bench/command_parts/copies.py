@@ -60,7 +60,7 @@ class Copies:
         assert self._read_checksums() == self._checksums, f"{load} has changed the data"
 
     def _mysqldump(self, output: object, *options: str) -> None:
-        accounts = [f"--include-user={account}@%" for account in self._shape.accounts]
+        accounts = [f"--include-user='{account}'@'%'" for account in self._shape.accounts]
         words = (
             "--single-transaction",
             "--set-gtid-purged=OFF",

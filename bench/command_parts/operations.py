@@ -3,6 +3,8 @@
 from command_parts.stopwatch import Stopwatch
 
 CLUSTER = "shop"
+OLDER_CLUSTER = "older"
+"""A cluster without a ClusterSet, which would forbid multi-primary mode."""
 RUNS = (
     ("create-database", {"database": "sales"}),
     ("backup", {}),
@@ -13,14 +15,14 @@ RUNS = (
     ("end-sessions", {"account": "sales"}),
     ("switch-primary", {}),
     ("failover-drill", {"fault": "switchover"}),
-    ("set-topology", {"mode": "multi-primary"}),
-    ("set-topology", {"mode": "single-primary"}),
+    ("node-drain-drill", {}),
     ("set-config", {"settings": "max_connections=200"}),
     ("rotate-credentials", {}),
     ("resize-storage", {"storage": "100Gi"}),
     ("purge-binlogs", {"dry_run": "true"}),
     ("repair-cluster", {}),
     ("rolling-restart", {}),
+    ("set-resources", {"memory": "2Gi"}),
     ("scale-cluster", {"servers": 5}),
     ("delete-cluster", {"dry_run": "false"}),
 )
@@ -33,3 +35,6 @@ def measure(watch: Stopwatch, scale: int) -> None:
         run = watch.submit(runbook, cluster=CLUSTER, **parameters)
         if "report" in run.outputs:
             watch.tiphys("report", run.name, f"--out={watch.folder}", job="report")
+    watch.platform.deploy_as_9_1(OLDER_CLUSTER, servers=3, routers=1)
+    for mode in ("multi-primary", "single-primary"):
+        watch.submit("set-topology", cluster=OLDER_CLUSTER, mode=mode)
