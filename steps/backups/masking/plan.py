@@ -22,6 +22,7 @@ from steps.backups.masking.rules import (
     NO_ROWS,
     SQL,
     TYPE_GROUPS,
+    Entry,
     Rule,
     Rules,
     rule_for,
@@ -106,7 +107,7 @@ def mask_plan(plan: RestorePlan, rules: Rules) -> MaskedPlan:
     _require_rules(list(tables.values()), rules)
     references = list(_references(tables))
     _share_widths(references)
-    problems = [*_misspellings(list(tables.values()), rules, is_whole=plan.whole)]
+    problems = [*_misspellings(list(tables.values()), rules, plan)]
     problems += filter(None, (_reference_problem(*each) for each in references))
     problems += [problem for table in tables.values() for problem in _column_problems(table)]
     if problems:
@@ -166,19 +167,31 @@ def _suggested_rule(column: Column) -> str:
     return HASH if group in (TEXT, "binary") else CLEAR
 
 
-def _misspellings(tables: Sequence[_Table], rules: Rules, *, is_whole: bool) -> Iterator[str]:
+def _misspellings(tables: Sequence[_Table], rules: Rules, plan: RestorePlan) -> Iterator[str]:
     """Find the masks that apply to nothing. The column that was meant may be kept by a broader rule."""
     columns: dict[str, set[str]] = {}
     for table in tables:
         for entry in table.entries:
             columns.setdefault(entry.name, set()).update(table.columns)
-    has_broad_keep = any(each.whole == KEEP and each.name != table.name for table in tables for each in table.entries)
+    has_broad_keep = any(map(_is_kept_by_broad_rule, tables))
     for entry in rules.entries:
         if entry.name in columns:
             unknown = [name for name, rule in entry.columns.items() if rule.kind != KEEP]
             yield from (f"{entry.name} has no column {name}" for name in unknown if name not in columns[entry.name])
-        elif is_whole and has_broad_keep and entry.whole != KEEP:
-            yield f"the backup has no table {entry.name}, and a pattern may keep the table that was meant"
+        elif has_broad_keep and entry.whole != KEEP and _is_selected(entry, plan):
+            yield f"the backup has no table {entry.name}, and a pattern or keep-types may keep the table that was meant"
+
+
+def _is_kept_by_broad_rule(table: _Table) -> bool:
+    is_named = any(each.name == table.name for each in table.entries)
+    by_pattern = any(each.whole == KEEP and each.name != table.name for each in table.entries)
+    return by_pattern or bool(table.kept_by_type and not is_named)
+
+
+def _is_selected(entry: Entry, plan: RestorePlan) -> bool:
+    """Return whether the restore would load an entry's tables if the backup had them."""
+    whole_schemas = (schema.name for schema in plan.schemas if not schema.partial)
+    return plan.whole or (entry.pattern.is_name and any(map(entry.pattern.may_have_table_of, whole_schemas)))
 
 
 def _references(tables: Mapping[tuple[str, str], _Table]) -> Iterator[_Reference]:

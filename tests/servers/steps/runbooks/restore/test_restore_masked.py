@@ -173,6 +173,15 @@ def test_rules_that_are_missing_or_unsafe_are_refused(kube, shop, capfd):
     assert sql("TABLE shop.sessions") == [("planted",)]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("selection", [{}, {"schemas": "s"}])
+def test_misspelled_table_does_not_leave_its_numbers_to_keep_types(kube, bucket, selection):
+    sql("CREATE SCHEMA s", "CREATE TABLE s.salaries (id INT PRIMARY KEY, amount INT)")
+    rules = {"s.salarys": {"amount": "hash"}, "keep-types": ["number"]}
+    with pytest.raises(Refused, match="has no table s.salarys"):
+        restore(kube, backup(kube, bucket), rules, **selection)
+
+
 def test_masked_cluster_that_has_become_production_keeps_its_rows(kube, shop):
     kube.label("innodbclusters", "demo", {ENVIRONMENT_LABEL: "production"})
     with pytest.raises(Refused, match="is a production cluster"):
