@@ -65,8 +65,7 @@ class Supervisor:
             await asyncio.gather(*tasks)
             await asyncio.Event().wait()
         finally:
-            # Shield the shutdown from a second signal, because a partial shutdown would leave processes behind.
-            await asyncio.shield(self._shut_down(tasks))
+            await self._shut_down(tasks)
             os.close(handle)
         return 0
 

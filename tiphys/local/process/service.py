@@ -91,8 +91,9 @@ async def _run_until_signal(work: Coroutine[Any, Any, int | None]) -> int:
 
     def stop() -> None:
         nonlocal is_stopping
+        if not is_stopping:  # A second cancellation would interrupt the cleanup, and leave processes behind.
+            task.cancel()
         is_stopping = True
-        task.cancel()
 
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):

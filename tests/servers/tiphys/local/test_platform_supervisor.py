@@ -113,6 +113,7 @@ def test_components_are_restarted_and_stopped_in_reverse_order(settings: Setting
     assert rival.wait(60) == 1, "a second supervisor must not start"
 
     supervisor.send_signal(signal.SIGTERM)
+    eventually(lambda: "shutdown-started" in (settings.home / "supervisor.log").read_text(), interval=0.001)
     supervisor.send_signal(signal.SIGINT)  # A second signal must not interrupt the shutdown.
     assert supervisor.wait(60) == 0
     assert not is_up(settings.home)
@@ -123,7 +124,7 @@ def test_components_are_restarted_and_stopped_in_reverse_order(settings: Setting
         "end s3",
     ]
     assert not of_platform(settings.home), "a process was left"
-    assert Record.load(settings.home).left == []
+    assert (Record.load(settings.home).pid, Record.load(settings.home).left) == (0, [])
 
 
 def test_new_supervisor_takes_over_the_pods_of_a_killed_one(settings: Settings) -> None:
