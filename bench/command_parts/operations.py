@@ -17,7 +17,7 @@ RUNS = (
     ("failover-drill", {"fault": "switchover"}),
     ("node-drain-drill", {}),
     ("set-config", {"settings": "max_connections=200"}),
-    ("rotate-credentials", {}),
+    ("rotate-credentials", {"accounts": "operator"}),
     ("resize-storage", {"storage": "100Gi"}),
     ("purge-binlogs", {"dry_run": "true"}),
     ("repair-cluster", {}),
