@@ -182,6 +182,7 @@ def test_misspelled_table_does_not_leave_its_numbers_to_keep_types(kube, bucket,
         restore(kube, backup(kube, bucket), rules, **selection)
 
 
+@pytest.mark.slow
 def test_masked_cluster_that_has_become_production_keeps_its_rows(kube, shop):
     kube.label("innodbclusters", "demo", {ENVIRONMENT_LABEL: "production"})
     with pytest.raises(Refused, match="is a production cluster"):
@@ -189,6 +190,7 @@ def test_masked_cluster_that_has_become_production_keeps_its_rows(kube, shop):
     assert sql("TABLE shop.sessions") == [("planted",)]
 
 
+@pytest.mark.slow
 def test_other_runbooks_load_no_unmasked_rows(kube, bucket):
     upload = upload_file(bucket, [b"CREATE SCHEMA leaked; CREATE TABLE leaked.t (id INT PRIMARY KEY);"], None)
     for step, parameters in {
